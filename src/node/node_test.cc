@@ -157,7 +157,7 @@ TEST_F(NodeTest, OnlyTheLeaderHandsOverAndTheOthersNameIt) {
     request.set_group("data");
     request.set_to(to);
     v1::TransferLeadershipResponse response;
-    return OperatorClient(address(asked), "").TransferLeadership(request, response).value();
+    return OperatorClient(address(asked), "").Change(request, &response).value();
   };
 
   // On a busy machine an election can come between any two steps, so the sequence starts over.

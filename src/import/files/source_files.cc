@@ -152,7 +152,9 @@ void ReadCommandsOfFile(ByteInput& input, const std::string& name,
 SourceFiles::SourceFiles(const std::filesystem::path& path, ImportReport& report) {
   const std::filesystem::path found = ResolveSourcePath(path, report);
   has_manifest_ = found.extension() == ".manifest";
-  for (const auto& each : has_manifest_ ? FilesOfManifest(found, report) : std::vector{found}) {
+  std::vector<std::filesystem::path> paths(1, found);
+  if (has_manifest_) paths = FilesOfManifest(found, report);
+  for (const auto& each : paths) {
     files_.push_back({each, OpenSeekable(each, report)});
     bytes_ += static_cast<std::uint64_t>(::lseek(::fileno(files_.back().file.get()), 0, SEEK_END));
   }

@@ -159,12 +159,12 @@ struct JoinAttemptsTest : ::testing::Test {
 };
 
 TEST_F(JoinAttemptsTest, OneQuestionAtATimeAndAPauseBetween) {
-  Round();
-  Round();
+  EXPECT_EQ(Round().value(), std::nullopt);
+  EXPECT_EQ(Round().value(), std::nullopt);
   EXPECT_EQ(asked.size(), 1u);
   Answer(MakeError(ErrorCode::kUnavailable, "nobody there"));
   EXPECT_EQ(attempts.problem(), "nobody there");
-  Round();
+  EXPECT_EQ(Round().value(), std::nullopt);
   EXPECT_EQ(asked.size(), 1u);
 
   LetThePauseEnd();
@@ -176,7 +176,7 @@ TEST_F(JoinAttemptsTest, OneQuestionAtATimeAndAPauseBetween) {
 TEST_F(JoinAttemptsTest, OnceLetInItAsksNoMore) {
   const JoinReply welcome{
       .refusal = "", .is_permanent = false, .cluster_id = "cluster", .members = {Newcomer()}};
-  Round();
+  EXPECT_EQ(Round().value(), std::nullopt);
   Answer(EncodeJoinReply(welcome));
   LetThePauseEnd();
 
@@ -185,7 +185,7 @@ TEST_F(JoinAttemptsTest, OnceLetInItAsksNoMore) {
 }
 
 TEST_F(JoinAttemptsTest, ARefusalForNowIsAskedAgain) {
-  Round();
+  EXPECT_EQ(Round().value(), std::nullopt);
   Answer(
       EncodeJoinReply({.refusal = "busy", .is_permanent = false, .cluster_id = {}, .members = {}}));
   LetThePauseEnd();
@@ -197,7 +197,7 @@ TEST_F(JoinAttemptsTest, ARefusalForNowIsAskedAgain) {
 }
 
 TEST_F(JoinAttemptsTest, ARefusalForGoodIsAnErrorThatSaysWhyAndWhere) {
-  Round();
+  EXPECT_EQ(Round().value(), std::nullopt);
   Answer(
       EncodeJoinReply({.refusal = "taken", .is_permanent = true, .cluster_id = {}, .members = {}}));
 
@@ -209,14 +209,14 @@ TEST_F(JoinAttemptsTest, ARefusalForGoodIsAnErrorThatSaysWhyAndWhere) {
 }
 
 TEST_F(JoinAttemptsTest, AHandshakeThatNeedsAnOperatorIsForGoodToo) {
-  Round();
+  EXPECT_EQ(Round().value(), std::nullopt);
   Answer(MakeError(ErrorCode::kPermissionDenied, "different cluster secrets"));
 
   EXPECT_FALSE(Round().has_value());
 }
 
 TEST_F(JoinAttemptsTest, AnAnswerThatDoesNotDecodeIsAskedForAgain) {
-  Round();
+  EXPECT_EQ(Round().value(), std::nullopt);
   Answer(std::string("\xff\xff"));
   LetThePauseEnd();
 
