@@ -1,4 +1,4 @@
-"""What scripts/setup says on other systems, and about old tools. It runs without any tool that could install."""
+"""What scripts/setup says on other systems, and about old tools. No tool here can install."""
 
 import pathlib
 import shutil
@@ -102,8 +102,8 @@ def test_only_the_toolchain_list_replaces_an_old_tool(
 
     result = run_on(tmp_path, script, DEBIAN_12, commands=commands)
 
-    asked = [line.split(" --override-channels ")[1]
-             for line in (tmp_path / "sudo").read_text().splitlines() if "micromamba create" in line]
+    lines = (tmp_path / "sudo").read_text().splitlines()
+    asked = [line.split(" --override-channels ")[1] for line in lines if " create " in line]
     assert asked == (["-c conda-forge cmake=4.4"] if installs else [])
     assert result.returncode == 1
     assert ("Put /usr/local/bin first on PATH." in result.stderr) == installs

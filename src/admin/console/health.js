@@ -22,7 +22,7 @@ function shardsHave(some, all) {
   return all === 1 ? "the shard has" : `${some} of ${all} shards ${some === 1 ? "has" : "have"}`;
 }
 
-/** @param {Status} status @returns {[keyof SYMBOLS, string]} */
+/** @param {Status} status @returns {[keyof typeof SYMBOLS, string]} */
 function judge(status) {
   const shards = servingShards(status);
   if (shards.length === 0) return ["warning", `node ${status.node_id} is not in a cluster yet`];

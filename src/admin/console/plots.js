@@ -10,7 +10,7 @@ import * as format from "./format.js";
  * @property {boolean} [isOfCluster]
  * @property {(value: number) => string} text
  * @property {number} topMin keeps noise from filling the plot
- * @property {{key: string, label: string, color: string, line?: keyof DASHES, hidesZero?: boolean}[]} series
+ * @property {{key: string, label: string, color: string, line?: keyof typeof DASHES, hidesZero?: boolean}[]} series
  */
 
 const DASHES = { solid: [], dashed: [6, 4], dotted: [2, 3] };
