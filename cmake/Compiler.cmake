@@ -11,3 +11,8 @@ elseif(CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16 AND NOT CMAKE_CROSSCOMPILING)
   message(FATAL_ERROR "Seshat needs GCC 16 or later, but ${CMAKE_CXX_COMPILER} is version "
                       "${CMAKE_CXX_COMPILER_VERSION}. See docs/install.md.")
 endif()
+
+# A GCC that was configured for a glibc before 2.30, as conda-forge's is, measures the timeouts of
+# condition variables and mutexes by the wall clock. Setting that clock back would stall a node.
+add_compile_definitions(_GLIBCXX_USE_PTHREAD_COND_CLOCKWAIT=1 _GLIBCXX_USE_PTHREAD_MUTEX_CLOCKLOCK=1
+                        _GLIBCXX_USE_PTHREAD_RWLOCK_CLOCKLOCK=1)
