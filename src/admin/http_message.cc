@@ -99,24 +99,32 @@ bool HttpRequestParser::TakeHeader() {
 }
 
 HttpRequestParser::State HttpRequestParser::Feed(std::string& input) {
-  while (!library_->is_done() && !request_.has_body) {
-    const bool had_header = library_->is_header_done();
-    const std::size_t offered = std::min(input.size(), bytes_left_);
+  if (!library_->got_some()) Consume(input, input.find_first_not_of("\r\n"));
+  if (!library_->is_header_done()) {
+    if (input.empty() || bytes_left_ == 0) return Lacking(input);
     boost::beast::error_code error;
-    const std::size_t used =
-        offered == 0 ? 0 : library_->put(boost::asio::buffer(input.data(), offered), error);
-    const bool is_at_limit = offered == bytes_left_;
-    input.erase(0, used);
-    bytes_left_ -= used;
-    if (offered == 0 || error == http::error::need_more)
-      return is_at_limit ? State::kTooLarge : State::kIncomplete;
-    request_.has_body = error == http::error::unexpected_body;
-    if (error && !request_.has_body) return State::kMalformed;
-    // This precedes the trailers of a chunked request, which Beast adds to the headers.
-    if (!had_header && !TakeHeader()) return State::kMalformed;
+    Consume(input, library_->put(boost::asio::buffer(input, bytes_left_), error));
+    if (error == http::error::need_more) return Lacking(input);
+    if (error || !TakeHeader()) return State::kMalformed;
+  }
+  // Only an empty body is read. Beast 1.74 cannot do it: it aborts if the last chunk is split.
+  if (library_->chunked()) {
+    constexpr std::string_view kLastChunk = "0\r\n";
+    request_.has_body = !kLastChunk.starts_with(input.substr(0, kLastChunk.size()));
+    if (!request_.has_body) {
+      const std::size_t end = std::string_view(input).substr(0, bytes_left_).find("\r\n\r\n");
+      if (end == std::string_view::npos) return Lacking(input);
+      Consume(input, end + 4);
+    }
   }
   request_.keeps_alive = !request_.has_body && library_->keep_alive();
   return State::kComplete;
+}
+
+void HttpRequestParser::Consume(std::string& input, std::size_t size) {
+  size = std::min({size, input.size(), bytes_left_});
+  input.erase(0, size);
+  bytes_left_ -= size;
 }
 
 }  // namespace seshat

@@ -63,6 +63,12 @@ class HttpRequestParser {
 
   // False: the target is malformed.
   bool TakeHeader();
+  // Removes up to `size` bytes, and counts them against the limit.
+  void Consume(std::string& input, std::size_t size);
+  // The state of a request that does not end within `input`.
+  State Lacking(const std::string& input) const {
+    return input.size() >= bytes_left_ ? State::kTooLarge : State::kIncomplete;
+  }
 
   std::size_t bytes_left_;
   const std::unique_ptr<Library> library_;

@@ -35,6 +35,36 @@ TEST(HttpRequestParserTest, ParsesARequestThatArrivesByteByByte) {
   EXPECT_TRUE(request.keeps_alive);
 }
 
+TEST(HttpRequestParserTest, ARequestMayArriveInPiecesOfAnySize) {
+  for (const std::string request :
+       {"\r\nGET /a HTTP/1.1\r\nHost: x\r\n\r\n",
+        "POST /a HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+        "POST /a HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nA: b\r\n\r\n"}) {
+    for (std::size_t piece = 1; piece <= request.size(); ++piece) {
+      HttpRequestParser parser(8192);
+      ParserState state = ParserState::kIncomplete;
+      std::string input;
+      for (std::size_t at = 0; at < request.size(); at += piece) {
+        ASSERT_EQ(state, ParserState::kIncomplete) << request << piece;
+        input += request.substr(at, piece);
+        state = parser.Feed(input);
+      }
+
+      ASSERT_EQ(state, ParserState::kComplete) << request << piece;
+      EXPECT_EQ(input, "");
+      EXPECT_TRUE(parser.Take().keeps_alive);
+    }
+  }
+}
+
+TEST(HttpRequestParserTest, BlankLinesAndTrailersCountAgainstTheLimit) {
+  for (std::string input :
+       {std::string(100, '\n'),
+        "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nA: " + std::string(100, 'b')}) {
+    EXPECT_EQ(HttpRequestParser(100).Feed(input), ParserState::kTooLarge);
+  }
+}
+
 TEST(HttpRequestParserTest, LeavesTheNextRequestInTheInput) {
   HttpRequestParser parser(8192);
   std::string input = "GET / HTTP/1.1\r\n\r\nGET /next";
