@@ -68,6 +68,7 @@ class LuaState {
 
   // The state that `lua`, or the coroutine `lua`, belongs to.
   static LuaState& Of(lua_State* lua);
+  static void* Allocate(void* self, void* block, std::size_t old_bytes, std::size_t new_bytes);
 
   lua_State* lua() const { return lua_; }
   std::size_t memory_bytes() const { return memory_bytes_; }
@@ -107,7 +108,6 @@ class LuaState {
   bool collector_changed = false;  // by the script that runs
 
  private:
-  static void* Allocate(void* self, void* block, std::size_t old_bytes, std::size_t new_bytes);
   static void OnHook(lua_State* lua, lua_Debug* debug);
   [[noreturn]] void RaiseStop(lua_State* lua);
 
@@ -115,6 +115,23 @@ class LuaState {
   std::size_t memory_bytes_ = 0;
   ScriptRun* run_ = nullptr;
   lua_State* lua_ = nullptr;
+};
+
+// Counts a container's elements as Lua's memory, and raises a Lua error when that is used up.
+template <typename T>
+struct LuaAllocator {
+  using value_type = T;
+
+  T* allocate(std::size_t count) {
+    void* const block = LuaState::Allocate(&LuaState::Of(lua), nullptr, 0, count * sizeof(T));
+    if (block == nullptr) luaL_error(lua, "not enough memory");
+    return static_cast<T*>(block);
+  }
+  void deallocate(T* block, std::size_t count) {
+    LuaState::Allocate(&LuaState::Of(lua), block, count * sizeof(T), 0);
+  }
+
+  lua_State* lua;
 };
 
 // A text that grows outside of Lua's memory, by no more than Lua has left. Appending checks

@@ -69,6 +69,11 @@ TEST_F(SandboxTest, TableFunctionsGiveLuasResults) {
   ExpectError("\ntable.sort({1, 'x'})", "on @user_script:2.");
 }
 
+TEST_F(SandboxTest, APatternMayBeAsLongAsMemoryAllows) {
+  EXPECT_EQ(Run("local s = ('a-'):rep(2050) return #s:match((s:gsub('%p', '%%%0')))"),
+            Reply::Integer(4100));
+}
+
 TEST_F(SandboxTest, LibrariesCheckSizes) {
   ExpectError("return struct.pack('>I2147483648', 1)", "integral size overflow");
   ExpectError("return struct.unpack('b', 'x', 0)", "offset must be 1 or greater");
@@ -80,7 +85,7 @@ TEST_F(SandboxTest, LibrariesCheckSizes) {
   ExpectError("return cjson.encode(('\\0'):rep(1000):rep(2000))", "not enough memory");
   ExpectError("cjson.decode_max_depth(2^30) return cjson.decode(('['):rep(9000))",
               "too many nested");
-  ExpectError("return string.gfind(('a'):rep(9999), ('a?'):rep(9999))()", "pattern too complex");
+  ExpectError("return string.gfind('a', ('a?'):rep(99999))()", "not enough memory");
   EXPECT_EQ(Run("return bit.tohex(255, -2^31)").text, "000000FF");
 }
 

@@ -78,7 +78,11 @@ std::size_t BalancedSize(std::string_view text, char open, char close) {
 
 StringPattern::StringPattern(lua_State* lua, std::string_view subject, std::string_view pattern,
                              bool may_anchor, std::size_t from)
-    : lua_(lua), state_(LuaState::Of(lua)), subject_(subject), from_(from) {
+    : lua_(lua),
+      state_(LuaState::Of(lua)),
+      subject_(subject),
+      steps_(LuaAllocator<Step>(lua)),
+      from_(from) {
   pattern = pattern.substr(0, pattern.find('\0'));
   is_anchored_ = may_anchor && pattern.starts_with('^');
   for (std::size_t at = is_anchored_ ? 1 : 0; at < pattern.size();) {
@@ -88,9 +92,6 @@ StringPattern::StringPattern(lua_State* lua, std::string_view subject, std::stri
 }
 
 std::size_t StringPattern::Add(const Step& step, std::size_t size) {
-  // Steps are outside of Lua's memory, and the callbacks of gsub can nest about 200 patterns.
-  constexpr std::size_t kStepsMax = 4096;
-  if (steps_.size() == kStepsMax) luaL_error(lua_, "pattern too complex");
   steps_.push_back(step);
   return size;
 }

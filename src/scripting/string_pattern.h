@@ -91,7 +91,7 @@ class StringPattern {
   lua_State* const lua_;
   LuaState& state_;
   const std::string_view subject_;
-  absl::InlinedVector<Step, 16> steps_;
+  absl::InlinedVector<Step, 16, LuaAllocator<Step>> steps_;
   absl::InlinedVector<Capture, 8> captures_;
   bool is_anchored_ = false;
   std::size_t from_;
