@@ -24,7 +24,8 @@ void TimerQueue::Post(Task task) {
 
 void TimerQueue::Stop() {
   if (const MutexLock lock(mutex_); std::exchange(stopped_, true)) return;
-  asio::post(thread_, [this] { thread_.stop(); });
+  // What the running task has posted enters the queue only when that task returns.
+  asio::post(thread_, [this] { asio::post(thread_, [this] { thread_.stop(); }); });
   thread_.join();
 }
 

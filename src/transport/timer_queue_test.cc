@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <thread>
 #include <vector>
 
 #include "transport_test_ports.h"
@@ -45,6 +46,26 @@ TEST(TimerQueueTest, StopRunsWhatWasPostedAndForgetsWhatWasTimed) {
 
   EXPECT_EQ(posted, 101);
   EXPECT_FALSE(timed);
+}
+
+TEST(TimerQueueTest, StopRunsWhatTheRunningTaskPosted) {
+  BootClock clock;
+  std::atomic<int> posted = 0;
+  std::atomic<int> ran = 0;
+  TimerQueue timers(clock);
+
+  timers.Post([&] {
+    // A task runs inside Post only once Stop has begun.
+    while (ran < 1000) {
+      ++posted;
+      timers.Post([&] { ++ran; });
+      std::this_thread::yield();
+    }
+  });
+  EXPECT_TRUE(Eventually([&] { return posted > 0; }));
+  timers.Stop();
+
+  EXPECT_EQ(ran, posted);
 }
 
 }  // namespace
