@@ -103,8 +103,8 @@ std::optional<absl::TimeZone> ZoneNamed(const std::string& word) {
 
 // Reads a time without an offset as UTC. `suffix` is the format of the offset, if any.
 std::optional<absl::Time> ParseDateAndTime(const std::string& text, const char* suffix) {
-  for (const char* const clock :
-       {"%ET%H:%M:%E*S", "%ET%H:%M", " %H:%M:%E*S", " %H:%M", " %I:%M %p", " %I %p"}) {
+  for (const char* const clock : {"%ET%H:%M:%E*S", "%ET%H:%M", " %H:%M:%E*S", " %H:%M",
+                                  " %I:%M:%E*S %p", " %I:%M %p", " %I %p"}) {
     absl::Time time;
     if (absl::ParseTime(fmt::format("%E4Y-%m-%d{}{}", clock, suffix), text, &time, nullptr))
       return time;
