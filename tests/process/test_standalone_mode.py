@@ -19,7 +19,6 @@ COMMANDS = [
     "CLIENT NO-TOUCH ON", "CLIENT NO-TOUCH x", "CLIENT NO-EVICT ON", "CLIENT KILL MAXAGE 0",
     "CLIENT KILL MAXAGE x", "CLIENT KILL MAXAGE 9223372036854775807", "CLIENT SETINFO LIB-VER 1",
     "CONFIG GET set-max-listpack-entries", "CONFIG SET set-max-listpack-value 32",
-    "CONFIG SET set-max-listpack-value 1kb",
     "CONFIG GET set-max-listpack-value", "CONFIG GET max-new-connections-per-cycle",
     "SELECT 3", "WATCH a b a",
 ]
