@@ -124,7 +124,7 @@ Future<CallStatus> Coordinator::Serve() {
     std::vector<BatchCommand*> commands = TakeCommands();
     if (commands.empty()) break;
     delay_.OnSent();
-    co_await RunBatch(std::move(commands));
+    std::ignore = co_await RunBatch(std::move(commands));
   }
   is_busy_ = false;
   ArmTimer();
@@ -199,7 +199,7 @@ Future<CallStatus> Coordinator::RunBatch(std::vector<BatchCommand*> commands) {
   Requests awaiting = TakeOutcomes(batch.size());
   if (has_only_scripts) delay_.OnAnswered(queued - queue_.size(), begun_at, env.Now());
   const CallTimeout timeout(calls_, env.Now() + timeout_);
-  co_await timeout.Watch(delivery);
+  std::ignore = co_await timeout.Watch(delivery);
   for (Request& request : awaiting) request.done(std::move(request.outcomes));
   co_return committed;
 }

@@ -196,7 +196,7 @@ Future<bool> ShardUpkeep::Resolve(Leftover leftover) {
   if (!is_aborted || group == id.home) co_return false;
   v1::ShardStep unlock = StepOf(id);
   unlock.mutable_finish();
-  co_await calls_.Step(group, unlock);
+  std::ignore = co_await calls_.Step(group, unlock);
   co_return false;
 }
 

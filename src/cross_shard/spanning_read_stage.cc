@@ -88,7 +88,7 @@ Future<Reply> SpanningReadStage::Serve() {
     if (first_shard != nullptr && first_shard->group->ShouldBeBypassed()) break;
     SESHAT_CO_TRY(ToReply(co_await Read(round)));
     if (memory_->refused_bytes() > 0) round.end = next_;
-    if (round.end > next_) co_await Validate(round);
+    if (round.end > next_) std::ignore = co_await Validate(round);
     SettleValid(round);
     if (must_pause_ || round.pause == Pause::kNone || memory_->refused_bytes() > 0) continue;
     if (round.pause == Pause::kNeedsLog && Has(answers_.front().spec->flags, CommandFlag::kAlone)) {
@@ -100,7 +100,7 @@ Future<Reply> SpanningReadStage::Serve() {
     std::vector<Future<CallStatus>> locks;
     for (const auto& [shard, slots] : round.locked)
       locks.push_back(AwaitLocks(calls_, shard, slots));
-    co_await AwaitAll(locks);
+    std::ignore = co_await AwaitAll(locks);
   }
   TurnAwayRest();
   co_return Reply::Ok();
@@ -115,7 +115,7 @@ Future<CallStatus> SpanningReadStage::Read(Round& round) {
     round.reader.BeforeFetch([this, &round] {
       return Hold(round, round.running != nullptr ? round.running->bytes() : 0);
     });
-    co_await FetchAhead(round);
+    std::ignore = co_await FetchAhead(round);
   }
   if (round.pause != Pause::kNone) co_return CallStatus();
   if (!is_long_) Walk(round);
@@ -216,7 +216,7 @@ Future<CallStatus> SpanningReadStage::Validate(Round& round) {
     if (replica == nullptr) *requests[shard].mutable_validate() = ToProto(reads);
   });
   const Future<Permits> permitted = AwaitPermits(lane(), replicas);
-  if (!remote.empty()) co_await round.remote->Fetch(std::move(requests));
+  if (!remote.empty()) std::ignore = co_await round.remote->Fetch(std::move(requests));
   const Permits permits = co_await permitted;
 
   for (const auto& [shard, reads] : remote) {

@@ -519,7 +519,7 @@ void RunningNode::MakeBackups() {
                                           .transport = transport_.get(),
                                           .cluster_secret = secrets_->secrets(),
                                           .tls = Tls()});
-  exports_ = std::make_unique<ExportRequests>(config_.node_id, *backups_, cluster_,
+  exports_ = std::make_unique<ExportRequests>(config_.node_id, *backups_,
                                               OperatorClient({}, secrets_->secrets(), Tls()));
 }
 

@@ -8,20 +8,18 @@
 
 #include "seshat/base/ids.h"
 #include "seshat/clients/service_options.h"
-#include "seshat/cluster/cluster_state.h"
 #include "seshat/operations/backup_requests.h"
 #include "seshat/rpc/export_source.h"
 #include "seshat/rpc/operator_client.h"
 
 namespace seshat {
 
-// Threads: thread-safe; blocks. Lifetime: `backups` and `cluster` outlive it.
+// Threads: thread-safe; blocks. Lifetime: `backups` outlives it.
 class ExportRequests final : public ExportSource {
  public:
   // `peers` has the credentials for other nodes; its address is not used.
-  ExportRequests(NodeId self, BackupRequests& backups, const ClusterStateSource& cluster,
-                 OperatorClient peers)
-      : self_(self), backups_(backups), cluster_(cluster), peers_(std::move(peers)) {}
+  ExportRequests(NodeId self, BackupRequests& backups, OperatorClient peers)
+      : self_(self), backups_(backups), peers_(std::move(peers)) {}
 
   Status Export(const v1::ExportRequest& request, const ExportSink& sink) override;
   Status ReadPart(const v1::ExportPartRequest& request, const ExportSink& sink) override;
@@ -38,7 +36,6 @@ class ExportRequests final : public ExportSource {
 
   const NodeId self_;
   BackupRequests& backups_;
-  const ClusterStateSource& cluster_;
   const OperatorClient peers_;
   std::atomic<bool> is_stopping_{false};
 };
