@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <ranges>
 #include <utility>
 #include <vector>
 
@@ -124,9 +125,7 @@ const CommandDocs& DocsOf(std::string_view full_name) {
 }
 
 std::vector<std::string_view> RedisCommands() {
-  std::vector<std::string_view> names;
-  for (const auto& [name, docs] : Docs()) names.push_back(name);
-  return names;
+  return {std::from_range, Docs() | std::views::keys};
 }
 
 }  // namespace seshat

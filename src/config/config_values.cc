@@ -3,10 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <cctype>
 #include <charconv>
-#include <limits>
 #include <optional>
 #include <sstream>
 #include <utility>
@@ -51,9 +49,11 @@ Status StoreUrl(std::string_view text, std::string& target) {
 constexpr std::pair<std::string_view, std::string_view> kChoiceSynonyms[] = {
     {"verbose", "debug"}, {"notice", "info"}, {"warning", "warn"}, {"http/protobuf", "http"}};
 
+template <typename Enum>
+using Choice = std::pair<std::string_view, Enum>;
+
 template <typename Enum, std::size_t N>
-Status StoreChoice(std::string_view text,
-                   const std::array<std::pair<std::string_view, Enum>, N>& choices, Enum& target) {
+Status StoreChoice(std::string_view text, const Choice<Enum> (&choices)[N], Enum& target) {
   text = TrimBlanks(text);
   if (const std::optional<bool> is_on = ParseYesNo(text)) text = *is_on ? "yes" : "no";
   for (const auto& [synonym, name] : kChoiceSynonyms) {
@@ -70,34 +70,29 @@ Status StoreChoice(std::string_view text,
   return InvalidValue(allowed);
 }
 
-constexpr std::array kReadModes = {std::pair{std::string_view("lease"), ReadMode::kLease},
-                                   std::pair{std::string_view("quorum"), ReadMode::kQuorum},
-                                   std::pair{std::string_view("stale"), ReadMode::kStale}};
-constexpr std::array kRedisModes = {
-    std::pair{std::string_view("hybrid"), RedisMode::kHybrid},
-    std::pair{std::string_view("standalone"), RedisMode::kStandalone},
-    std::pair{std::string_view("sentinel"), RedisMode::kSentinel},
-    std::pair{std::string_view("cluster"), RedisMode::kCluster}};
-constexpr std::array kDebugAccesses = {std::pair{std::string_view("no"), DebugAccess::kNo},
-                                       std::pair{std::string_view("yes"), DebugAccess::kYes},
-                                       std::pair{std::string_view("local"), DebugAccess::kLocal}};
-constexpr std::array kLogLevels = {std::pair{std::string_view("debug"), LogLevel::kDebug},
-                                   std::pair{std::string_view("info"), LogLevel::kInfo},
-                                   std::pair{std::string_view("warn"), LogLevel::kWarn},
-                                   std::pair{std::string_view("error"), LogLevel::kError}};
-constexpr std::array kLogFormats = {std::pair{std::string_view("auto"), LogFormatSetting::kAuto},
-                                    std::pair{std::string_view("json"), LogFormatSetting::kJson},
-                                    std::pair{std::string_view("text"), LogFormatSetting::kText}};
-constexpr std::array kOtlpProtocols = {std::pair{std::string_view("grpc"), OtlpProtocol::kGrpc},
-                                       std::pair{std::string_view("http"), OtlpProtocol::kHttp}};
+constexpr Choice<ReadMode> kReadModes[] = {
+    {"lease", ReadMode::kLease}, {"quorum", ReadMode::kQuorum}, {"stale", ReadMode::kStale}};
+constexpr Choice<RedisMode> kRedisModes[] = {{"hybrid", RedisMode::kHybrid},
+                                             {"standalone", RedisMode::kStandalone},
+                                             {"sentinel", RedisMode::kSentinel},
+                                             {"cluster", RedisMode::kCluster}};
+constexpr Choice<DebugAccess> kDebugAccesses[] = {
+    {"no", DebugAccess::kNo}, {"yes", DebugAccess::kYes}, {"local", DebugAccess::kLocal}};
+constexpr Choice<LogLevel> kLogLevels[] = {{"debug", LogLevel::kDebug},
+                                           {"info", LogLevel::kInfo},
+                                           {"warn", LogLevel::kWarn},
+                                           {"error", LogLevel::kError}};
+constexpr Choice<LogFormatSetting> kLogFormats[] = {{"auto", LogFormatSetting::kAuto},
+                                                    {"json", LogFormatSetting::kJson},
+                                                    {"text", LogFormatSetting::kText}};
+constexpr Choice<OtlpProtocol> kOtlpProtocols[] = {{"grpc", OtlpProtocol::kGrpc},
+                                                   {"http", OtlpProtocol::kHttp}};
 
-constexpr std::array kTlsClientAuths = {
-    std::pair{std::string_view("yes"), TlsClientAuth::kYes},
-    std::pair{std::string_view("no"), TlsClientAuth::kNo},
-    std::pair{std::string_view("optional"), TlsClientAuth::kOptional}};
-constexpr std::array kTlsModes = {std::pair{std::string_view("allow"), TlsMode::kAllow},
-                                  std::pair{std::string_view("prefer"), TlsMode::kPrefer},
-                                  std::pair{std::string_view("require"), TlsMode::kRequire}};
+constexpr Choice<TlsClientAuth> kTlsClientAuths[] = {{"yes", TlsClientAuth::kYes},
+                                                     {"no", TlsClientAuth::kNo},
+                                                     {"optional", TlsClientAuth::kOptional}};
+constexpr Choice<TlsMode> kTlsModes[] = {
+    {"allow", TlsMode::kAllow}, {"prefer", TlsMode::kPrefer}, {"require", TlsMode::kRequire}};
 
 Result<std::uint64_t> ParseFileMode(std::string_view text) {
   text = TrimBlanks(text);
@@ -234,9 +229,8 @@ Result<Endpoint> ParseEndpoint(std::string_view text) {
 }
 
 Result<NodeId> ParseNodeId(std::string_view text) {
-  const Result<std::uint64_t> id = ParseNumber(text, 1, std::numeric_limits<std::uint64_t>::max());
-  if (!id) return std::unexpected(id.error());
-  return NodeId(*id);
+  SESHAT_TRY_ASSIGN(const std::uint64_t id, ParseNumber(text, 1, UINT64_MAX));
+  return NodeId(id);
 }
 
 Result<std::vector<FoundingMember>> ParseFoundingMembers(std::string_view text,

@@ -134,7 +134,8 @@ Status BatchRun::Keep(const BatchCommand& command) {
   const CommandOrigin& origin = command.decoded.origin;
   const bool is_of_client = (origin.session & kClientSession) != 0;
   // A client may repeat its own number after a refusal.
-  const bool is_repeatable = is_of_client && command.verdict && IsNotApplied(*command.verdict);
+  const bool is_repeatable =
+      is_of_client && command.verdict && DecodeOutcome(*command.verdict).IsNotApplied();
   SESHAT_TRY_ASSIGN(std::string reply, round_->EndGathered(is_repeatable ? CommandOrigin() : origin,
                                                            command.outcome.reply));
   if (is_repeatable || !command.keeps_reply) return {};

@@ -77,12 +77,11 @@ void DataStateMachine::ForgetEvents() {
 }
 
 Result<StateFacts> DataStateMachine::Describe(const StateView& view) const {
-  const Result<AppliedState> applied = ReadAppliedState(view);
-  if (!applied) return std::unexpected(applied.error());
-  return StateFacts{.index = applied->index,
-                    .term = applied->term,
-                    .key_count = applied->KeyCount(),
-                    .digest = applied->Digest()};
+  SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(view));
+  return StateFacts{.index = applied.index,
+                    .term = applied.term,
+                    .key_count = applied.KeyCount(),
+                    .digest = applied.Digest()};
 }
 
 std::unique_ptr<StateAudit> DataStateMachine::NewAudit() const {

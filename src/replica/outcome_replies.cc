@@ -42,10 +42,6 @@ std::string ReasonOf(const Reply& error) {
   return std::string(text.substr(is_unknown ? kUnknownPrefix.size() : text.find(' ') + 1));
 }
 
-bool IsNotApplied(const Reply& reply) {
-  return DecodeOutcome(reply).IsNotApplied();
-}
-
 ReplyOutcome DecodeOutcome(std::string_view error) {
   if (error.empty()) return {};
   return {.is_error = true,
@@ -58,7 +54,7 @@ ReplyOutcome DecodeOutcome(std::string_view error) {
 Reply AsNotApplied(Reply error) {
   if (CodeOf(error) == ReplyCode::kOutcomeUnknown)
     return NotApplied(error.text.substr(kUnknownPrefix.size()));
-  if (!IsNotApplied(error)) error.text += kNotAppliedSuffix;
+  if (!DecodeOutcome(error).IsNotApplied()) error.text += kNotAppliedSuffix;
   return error;
 }
 

@@ -20,10 +20,11 @@ TEST(OutcomeRepliesTest, ReleasedTextsKeepTheirCodes) {
 }
 
 TEST(OutcomeRepliesTest, QuotedTextDoesNotDecideTheCode) {
-  EXPECT_FALSE(IsNotApplied(Reply::Error("ERR no such key 'a; not applied' here")));
-  EXPECT_FALSE(IsNotApplied(Reply::Error("ERR BUSY Redis is busy running a script.")));
-  EXPECT_FALSE(IsNotApplied(OutcomeUnknown("a step failed; not applied")));
-  EXPECT_FALSE(IsNotApplied(Reply::Bulk("; not applied")));
+  EXPECT_FALSE(DecodeOutcome(Reply::Error("ERR no such key 'a; not applied' here")).IsNotApplied());
+  EXPECT_FALSE(
+      DecodeOutcome(Reply::Error("ERR BUSY Redis is busy running a script.")).IsNotApplied());
+  EXPECT_FALSE(DecodeOutcome(OutcomeUnknown("a step failed; not applied")).IsNotApplied());
+  EXPECT_FALSE(DecodeOutcome(Reply::Bulk("; not applied")).IsNotApplied());
 }
 
 TEST(OutcomeRepliesTest, AnErrorBeforeTheDecisionBecomesNotApplied) {

@@ -13,6 +13,7 @@
 #include "call_status.h"
 #include "chunk_checksum.h"
 #include "seshat/admin/operator_output.h"
+#include "seshat/base/try.h"
 #include "seshat/rpc/operator_proof.h"
 
 namespace seshat {
@@ -374,9 +375,7 @@ grpc::Status SnapshotsService::PinGroups(grpc::ServerContext* context,
                                          const v1::PinGroupsRequest* request,
                                          v1::PinGroupsResponse* response) {
   return ServeBackup(*context, "/seshat.v1.Snapshots/PinGroups", [&]() -> Status {
-    Result<v1::PinGroupsResponse> pinned = ports_.backups->Pin(*request);
-    if (!pinned) return std::unexpected(std::move(pinned).error());
-    *response = *std::move(pinned);
+    SESHAT_TRY_ASSIGN(*response, ports_.backups->Pin(*request));
     return {};
   });
 }

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <ranges>
 #include <utility>
 
 #include "seshat/base/check.h"
@@ -232,9 +233,7 @@ std::shared_ptr<const User> Users::CallerOf(const CommandOrigin& origin) const {
 
 std::vector<std::shared_ptr<User>> Users::All() const {
   MutexLock lock(mutex_);
-  std::vector<std::shared_ptr<User>> all;
-  for (const auto& [name, user] : users_) all.push_back(user);
-  return all;
+  return {std::from_range, users_ | std::views::values};
 }
 
 }  // namespace seshat

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <chrono>
+#include <ranges>
 #include <utility>
 
 #include "seshat/clients/users.h"
@@ -114,10 +115,7 @@ std::shared_ptr<const ClientRecord> ClientRegistry::Find(std::uint64_t id) const
 
 std::vector<std::shared_ptr<const ClientRecord>> ClientRegistry::All() const {
   MutexLock lock(mutex_);
-  std::vector<std::shared_ptr<const ClientRecord>> all;
-  all.reserve(records_.size());
-  for (const auto& [id, record] : records_) all.push_back(record);
-  return all;
+  return {std::from_range, records_ | std::views::values};
 }
 
 std::string ClientInfoLine(const ClientRecord& record, std::size_t request_bytes,

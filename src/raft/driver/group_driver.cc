@@ -160,7 +160,6 @@ class GroupDriverImpl final : public GroupDriver,
   MonotonicTime tick_not_before_;  // a timeout that waits for unread messages is checked again then
   UniqueFunction<void(bool, Term)> leadership_listener_;
   // See GroupStatus.
-  MonotonicTime leader_since_ = kNever;
   LogIndex known_commit_ = core_.commit_index();
   LogIndex commit_at_start_;
   MonotonicTime status_at_ = kLongAgo;  // when it was last published
@@ -208,7 +207,6 @@ GroupDriverImpl::GroupDriverImpl(GroupId group, const GroupDriverOptions& option
   status_.applied_index = applied_at_open_;
   status_.log_size_bytes = writer_.log_bytes();
   status_.known_commit = known_commit_;
-  status_.leader_since = kNever;
 }
 
 void GroupDriverImpl::Start() {
@@ -488,7 +486,6 @@ void GroupDriverImpl::PublishView(MonotonicTime now) {
 
   if (has_leader_changed || has_term_changed) {
     if (group_.ports.repeater != nullptr) group_.ports.repeater->Forget(group_.id);
-    leader_since_ = leader == kNoNode ? kNever : now;
     status_at_ = kLongAgo;
     if (leader != kNoNode) reads_.OnLeaderKnown();
   }
@@ -527,7 +524,6 @@ void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
   status.log_bytes_since_snapshot = writer_.bytes_since_snapshot();
   installer_.AddTo(status);
   if (ports.fitness != nullptr) status.log_sync = ports.fitness->sync_latency();
-  status.leader_since = leader_since_;
   status.known_commit = known_commit_;
   status.commit_at_start = commit_at_start_;
   // A replica that is catching up may not have the current offset.

@@ -423,7 +423,8 @@ void WriteStage::Answer(const Open& open, Reply reply) {
 }
 
 void WriteStage::Fail(const Open& open, Reply error) {
-  const bool may_be_waiting = open.may_wait && (may_be_applied_ || !IsNotApplied(error));
+  const bool may_be_waiting =
+      open.may_wait && (may_be_applied_ || !DecodeOutcome(error).IsNotApplied());
   Settle(open.index, std::move(error));
   OnAnswered(open, /*keeps_number=*/may_be_waiting);
   if (may_be_waiting) CancelWait(open.number);

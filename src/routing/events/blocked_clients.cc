@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <ranges>
 #include <utility>
 
 #include "seshat/apply/data_command.h"
@@ -191,9 +192,7 @@ std::vector<NodeId> BlockedClients::FindWaitingNodes(Term term) {
   }
   // Past the deleted rows of clients that have come and gone, too.
   last_number_ = applied->revision.value();
-  std::vector<NodeId> nodes;
-  for (const auto& [node, known] : nodes_) nodes.push_back(node);
-  return nodes;
+  return {std::from_range, nodes_ | std::views::keys};
 }
 
 void BlockedClients::OnNodeAnswer(NodeId node, std::uint64_t first_session) {

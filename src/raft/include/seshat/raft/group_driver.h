@@ -120,7 +120,6 @@ struct GroupStatus {
   Duration log_sync{0};                   // FitnessMonitor::sync_latency
   UnixMillis time;                        // the group's; 0 while this node does not know it
   bool has_quorum = false;                // leader: a quorum answers; others: a leader is known
-  MonotonicTime leader_since;  // when the present leader became known here; kNever: none is
   LogIndex known_commit;  // the highest commit index heard of from the leader: lag = this - applied
   // The first one heard of since the start. Before it is applied here, few entries may be missing
   // and yet much data: what brings them may be a snapshot that has not been offered yet.

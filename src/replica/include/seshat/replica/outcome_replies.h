@@ -66,7 +66,6 @@ inline ReplyOutcome DecodeOutcome(const Reply& reply) {
 
 // The `why` of one of the errors above.
 std::string ReasonOf(const Reply& error);
-bool IsNotApplied(const Reply& reply);
 // For the error of a step after which the client's command is certainly not applied, whatever has
 // become of the step itself.
 Reply AsNotApplied(Reply error);
