@@ -9,6 +9,8 @@ add_executable(seshat
   inspection_output.cc output_paths.cc port_owner.cc status_output.cc store_flags.cc)
 target_sources(seshat PRIVATE config_reloader.cc service_notifier.cc)
 target_link_libraries(seshat PRIVATE tomlplusplus::tomlplusplus)
+# These files are compiled last, so two batches of the same size keep two cores busy.
+set_target_properties(seshat PROPERTIES UNITY_BUILD_BATCH_SIZE 17)
 # Runs in every build. A new commit recompiles only the generated file.
 set(build_commit ${CMAKE_CURRENT_BINARY_DIR}/build_commit.cc)
 add_custom_target(seshat_build_commit
