@@ -94,7 +94,8 @@ absl::TimeZone FixedZone(absl::Duration offset) {
 }
 
 std::optional<absl::TimeZone> ZoneNamed(const std::string& word) {
-  if (absl::AsciiStrToUpper(word) == "UTC") return absl::UTCTimeZone();
+  const std::string upper = absl::AsciiStrToUpper(word);
+  if (upper == "UTC" || upper == "GMT") return absl::UTCTimeZone();
   absl::TimeZone zone;
   const bool is_name = absl::ascii_isalpha(word.front()) && word.contains('/');
   if (is_name && absl::LoadTimeZone(word, &zone)) return zone;

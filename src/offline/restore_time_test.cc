@@ -24,9 +24,10 @@ class RestoreTimeTest : public testing::Test {
 TEST_F(RestoreTimeTest, ReadsWhatPeopleAndProgramsWrite) {
   for (const char* const text :
        {"30 minutes ago", "30min ago", "0.5h ago", "29 Minutes and 60 seconds AGO", "14:30",
-        " today at 2:30pm ", "2:30:00 pm", "13:30 utc", "8:30 America/New_York", "2026-12-29 14:30",
-        "2026-12-29T13:30:00Z", "2026-12-29T19:00+05:30", "2026-12-29 14:30:00.000 +01:00",
-        "2026-12-29 05:30:00-08", "@1798551000", "1798551000000"}) {
+        " today at 2:30pm ", "2:30:00 pm", "13:30 utc", "13:30 GMT", "8:30 America/New_York",
+        "2026-12-29 14:30", "2026-12-29T13:30:00Z", "2026-12-29T19:00+05:30",
+        "2026-12-29 14:30:00.000 +01:00", "2026-12-29 05:30:00-08", "@1798551000",
+        "1798551000000"}) {
     EXPECT_EQ(Read(text), "2026-12-29 14:30:00.000 +01:00") << text;
   }
   EXPECT_EQ(Read("an hour ago"), "2026-12-29 14:00:00.000 +01:00");
