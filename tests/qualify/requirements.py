@@ -47,7 +47,7 @@ def read_pytest(log: str) -> Amounts:
 
 
 def read_ctest(log: str) -> Amounts:
-    found = re.search(r"^100% tests passed, 0 tests failed out of (\d+)", log, re.MULTILINE)
+    found = re.search(r"^100% tests passed out of (\d+)", log, re.MULTILINE)
     return {"suites": 1, "tests": int(found[1])} if found else {}
 
 

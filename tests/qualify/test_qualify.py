@@ -162,7 +162,7 @@ def test_no_piece_starts_without_time_a_build_and_committed_sources():
 @pytest.mark.parametrize("read, log, amounts", [
     (requirements.read_pytest, "..\n2 passed in 1.0s", {"suites": 1, "tests": 2}),
     (requirements.read_pytest, ".s\n1 passed, 1 skipped in 1.0s", {}),
-    (requirements.read_ctest, "100% tests passed, 0 tests failed out of 9",
+    (requirements.read_ctest, "100% tests passed out of 9",
      {"suites": 1, "tests": 9}),
     (requirements.read_ctest, "89% tests passed, 1 tests failed out of 9", {}),
     (requirements.read_simulator, "; 2 of 50 histories undecided", {"seeds": 48, "undecided": 2}),
