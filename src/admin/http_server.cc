@@ -120,7 +120,8 @@ void HttpConnection::Parse() {
     case HttpRequestParser::State::kComplete:
       return Handle();
     case HttpRequestParser::State::kMalformed:
-      return Write(ErrorResponse(400, "the request is not valid HTTP; lines end with CRLF"));
+      return Write(
+          ErrorResponse(400, "the request is not valid HTTP; check that each line ends with CRLF"));
     case HttpRequestParser::State::kTooLarge:
       return Write(ErrorResponse(431, fmt::format("the request is larger than {} bytes",
                                                   server_.options.request_bytes_max)));
