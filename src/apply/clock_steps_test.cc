@@ -120,7 +120,7 @@ TEST_F(ClockStepsTest, AShiftRaisesEachStoredTimeOnceInBoundedSteps) {
   Both({"HSET", "h", "z", "expires fields, which stay stored"});
 
   ASSERT_TRUE(BeginCorrection(corrected_, -60'000, 60'000));
-  EXPECT_EQ(WhyTurnedAway(corrected_.RunLine("SET a 2")), TurnedAway::kLocked);
+  EXPECT_EQ(corrected_.RunLine("SET a 2").turned_away, TurnedAway::kLocked);
   EXPECT_GE(RunShift(corrected_), 3);
 
   EXPECT_EQ(corrected_.now.value, right_.now.value + 60'000);

@@ -204,7 +204,7 @@ Reply NothingYet::Encode() const {
 std::optional<NothingYet> NothingYet::Decode(const Reply& reply) {
   const std::vector<Reply>& items = reply.items;
   DataCommand decoded;
-  if (items.size() < 4 || WhyTurnedAway(items[0]) != TurnedAway::kNotYet ||
+  if (items.size() < 4 || items[0].turned_away != TurnedAway::kNotYet ||
       !DecodeDataCommand(items[1].text, decoded)) {
     return std::nullopt;
   }

@@ -24,7 +24,7 @@ bool IsTurnedAwayWithout(std::string_view key, std::string_view line, bool is_le
   const std::string command =
       EncodeClientCommand(0, std::vector<std::string_view>(words.begin(), words.end()));
   DataCommand scratch;
-  return WhyTurnedAway(ApplyDataCommand(command, rows, {}, scratch).value()).has_value();
+  return ApplyDataCommand(command, rows, {}, scratch).value().turned_away.has_value();
 }
 
 TEST(StoreScopeTest, FromLevel3ADestinationNamedLikeAnOptionIsChecked) {

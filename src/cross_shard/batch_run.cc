@@ -8,7 +8,7 @@
 #include "seshat/apply/command_read_ahead.h"
 #include "seshat/apply/script_leases.h"
 #include "seshat/base/try.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 namespace {
@@ -46,7 +46,7 @@ Result<BatchRun::End> BatchRun::RunAll(std::span<BatchCommand* const> commands,
     rows_.Avoid(commands[i]->needs_space ? avoided.by_growth : avoided.by_all);
     SESHAT_TRY_ASSIGN(const End end, RunOne(*commands[i]));
     // Each undone command repeats the run, so the batch ends with the first.
-    if (end == End::kRepeat && RoomNeededBy(commands[i]->verdict->text) > 0) count_ = i + 1;
+    if (end == End::kRepeat && RoomNeededBy(*commands[i]->verdict) > 0) count_ = i + 1;
     if (end != End::kComplete) return end;
     const bool is_full = round_->changed_bytes() + reply_bytes_ > kBatchBytesTarget;
     if (is_full || round_->has_changed_databases()) count_ = i + 1;
@@ -134,8 +134,7 @@ Status BatchRun::Keep(const BatchCommand& command) {
   const CommandOrigin& origin = command.decoded.origin;
   const bool is_of_client = (origin.session & kClientSession) != 0;
   // A client may repeat its own number after a refusal.
-  const bool is_repeatable =
-      is_of_client && command.verdict && DecodeOutcome(*command.verdict).IsNotApplied();
+  const bool is_repeatable = is_of_client && command.verdict && command.verdict->IsNotApplied();
   SESHAT_TRY_ASSIGN(std::string reply, round_->EndGathered(is_repeatable ? CommandOrigin() : origin,
                                                            command.outcome.reply));
   if (is_repeatable || !command.keeps_reply) return {};

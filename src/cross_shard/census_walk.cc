@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "seshat/base/big_endian.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 namespace {
@@ -34,7 +34,7 @@ Future<std::expected<v1::CensusPage, Reply>> CensusWalk::Next(v1::CensusRequest 
     std::vector<std::string_view> call(1, kReadCensus);
     call.emplace_back(bytes);
     Reply reply = co_await calls_.Call(shard, ForwardKind::kReads, call, database_);
-    if (WhyTurnedAway(reply)) {
+    if (reply.turned_away) {
       const MonotonicTime again = calls_.Now() + kCensusRetryDelay;
       co_await calls_.SleepUntil(again);
       continue;

@@ -7,7 +7,7 @@
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/pipelined_commands.h"
 #include "seshat/base/check.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/leader_client.h"
 #include "seshat/routing/space_check.h"
 

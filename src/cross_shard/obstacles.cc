@@ -8,7 +8,7 @@
 #include <optional>
 #include <utility>
 
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 namespace {

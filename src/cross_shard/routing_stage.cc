@@ -9,7 +9,7 @@
 #include "seshat/apply/command_scope.h"
 #include "seshat/base/check.h"
 #include "seshat/cross_shard/scattered_reads.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/read_stage.h"
 #include "seshat/routing/write_stage.h"
 
@@ -44,7 +44,7 @@ void RoutingStage::TakeNext() {
   while (next_ < answers_.size() && answers_[next_].unsent == nullptr) ++next_;
   if (next_ == answers_.size()) return Finish();
   turn_ = {.until = calls_.Now() + env().options.request_timeout};
-  const std::optional<TurnedAway> why = answers_[next_].outcome.turned_away;
+  const std::optional<TurnedAway> why = answers_[next_].reply.turned_away;
   if (why == TurnedAway::kOverBound || why == TurnedAway::kNoRoom) return Finish();
   if (setup().owner != nullptr && reply_bytes_ >= kStageReplyBytesTarget) {
     answers_[next_].Replace(ReplyOf(TurnedAway::kNoRoom));
@@ -139,7 +139,7 @@ void RoutingStage::Send(GroupId group, const UnsentCommand& command) {
 
 void RoutingStage::OnAnswer(Answer answer) {
   if (answer.unsent != nullptr) command().may_be_applied |= answer.unsent->may_be_applied;
-  if (const std::optional<TurnedAway> why = answer.outcome.turned_away) return OnTurnedAway(*why);
+  if (const std::optional<TurnedAway> why = answer.reply.turned_away) return OnTurnedAway(*why);
   if (Has(spec().flags, CommandFlag::kBlocking)) {
     if (const auto nothing = NothingYet::Decode(answer.Decoded())) return OnNothingYet(*nothing);
   }
@@ -149,7 +149,7 @@ void RoutingStage::OnAnswer(Answer answer) {
 }
 
 void RoutingStage::OnReply(Reply reply) {
-  if (const std::optional<TurnedAway> why = WhyTurnedAway(reply)) return OnTurnedAway(*why);
+  if (const std::optional<TurnedAway> why = reply.turned_away) return OnTurnedAway(*why);
   if (!turn_.has_waited) clients().NoteIfSlow(*client(), command().encoded, age());
   Conclude({.reply = std::move(reply)});
 }
@@ -177,7 +177,7 @@ void RoutingStage::Conclude(Answer answer) {
   LeaveLine();
   if (memory_ != nullptr) memory_->EndRead();
   // A client's own number stays valid when it is turned away. A copy may still be on its way.
-  if (command().may_be_applied && answer.outcome.IsNotApplied()) {
+  if (command().may_be_applied && answer.reply.IsNotApplied()) {
     answer = {.reply = OutcomeUnknown("a leader was lost, and the command could not be repeated")};
   }
   reply_bytes_ += answer.ReplyBytes();
@@ -265,7 +265,7 @@ void RoutingStage::AwaitChange(GroupId group, std::vector<std::string> arguments
   };
   const auto on_reply = [this, again, wait = waits_](const Reply& reply) {
     if (!is_waiting_ || wait != waits_) return;
-    const std::optional<TurnedAway> why = WhyTurnedAway(reply);
+    const std::optional<TurnedAway> why = reply.turned_away;
     if (reply.IsError() && why != TurnedAway::kElsewhere && !calls_.is_stopping()) {
       const Duration pause = why ? Duration::zero() : kPauseWithoutShard;
       return lane().PushAt(calls_.Now() + pause, WhileRunning(again));

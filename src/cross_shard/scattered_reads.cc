@@ -17,7 +17,7 @@
 #include "seshat/base/random.h"
 #include "seshat/clients/owned_arguments.h"
 #include "seshat/cross_shard/shard_transaction.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/read_stage.h"
 #include "shard_views.h"
 

@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 namespace {

@@ -1,57 +1,12 @@
 #include "seshat/keyspace/shard_state.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
-#include <array>
 
 #include "seshat/base/big_endian.h"
-#include "seshat/base/integer_text.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/v1/storage.pb.h"
 
 namespace seshat {
-namespace {
-
-// In the order of TurnedAway. They are in kept replies, so they must not change. A client gets one
-// when its request has run out of time.
-constexpr std::array<std::string_view, 7> kTurnedAwayTexts = {
-    "TRYAGAIN a slot is moving to another shard; not applied",
-    "TRYAGAIN a slot is locked by a transaction across shards; not applied",
-    "TRYAGAIN a slot is locked; not applied",
-    "TRYAGAIN an earlier command had to wait for its slot; not applied",
-    "TRYAGAIN a slot is still locked; not applied",
-    "TRYAGAIN a read is too large to run among the writes of its pipeline; not applied",
-    "TRYAGAIN no room for the reply; not applied",
-};
-constexpr std::string_view kBeforeNeededRoom = "TRYAGAIN no room for a reply of ";
-constexpr std::string_view kAfterNeededRoom = " bytes; not applied";
-
-}  // namespace
-
-Reply ReplyOf(TurnedAway why) {
-  return Reply::Error(std::string(kTurnedAwayTexts.at(static_cast<std::size_t>(why))));
-}
-
-std::optional<TurnedAway> WhyTurnedAway(std::string_view error) {
-  const auto* const found = std::ranges::find(kTurnedAwayTexts, error);
-  if (found != kTurnedAwayTexts.end()) {
-    return static_cast<TurnedAway>(found - kTurnedAwayTexts.begin());
-  }
-  return RoomNeededBy(error) > 0 ? std::optional(TurnedAway::kNoRoom) : std::nullopt;
-}
-
-Reply NoRoomFor(std::size_t reply_bytes) {
-  return Reply::Error(fmt::format("{}{}{}", kBeforeNeededRoom, reply_bytes, kAfterNeededRoom));
-}
-
-std::size_t RoomNeededBy(std::string_view error) {
-  if (!error.starts_with(kBeforeNeededRoom)) return 0;
-  error.remove_prefix(kBeforeNeededRoom.size());
-  if (!error.ends_with(kAfterNeededRoom)) return 0;
-  error.remove_suffix(kAfterNeededRoom.size());
-  return static_cast<std::size_t>(std::max<std::int64_t>(ParseInteger(error).value_or(0), 0));
-}
 
 SlotSet ShardState::ForeignOrLocked() const {
   SlotSet slots = foreign;

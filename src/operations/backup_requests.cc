@@ -123,9 +123,7 @@ Status BackupRequests::PinWithRetries(Purpose purpose, v1::BeginBackupResponse& 
         {{"held_ms", response.held_ms()},
          {"problem", pinned ? std::string() : pinned.error().message()}});
   } while (!pinned && !is_stopping_ && retry.Wait());
-  if (pinned || !WhyTurnedAway(pinned.error().message())) return pinned;
-  return MakeError(ErrorCode::kUnavailable,
-                   "the shards could not be held: slots were moving or locked; try again");
+  return pinned;
 }
 
 // Else the clients of all other shards would wait for that one, too.

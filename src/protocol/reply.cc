@@ -26,9 +26,6 @@ Reply OfInteger(Reply::Type type, std::int64_t value) {
 Reply Reply::Simple(std::string_view text) {
   return {.type = Type::kSimpleString, .text = std::string(text), .items = {}};
 }
-Reply Reply::Error(std::string text) {
-  return OfText(Type::kError, std::move(text));
-}
 Reply Reply::Integer(std::int64_t value) {
   return OfInteger(Type::kInteger, value);
 }
@@ -81,6 +78,14 @@ Reply Reply::ByProtocol(Reply resp2, Reply resp3) {
   items[0] = std::move(resp2);
   items[1] = std::move(resp3);
   return OfItems(Type::kByProtocol, std::move(items));
+}
+
+Reply ErrorQuoting(std::string text) {
+  text.erase(text.find_last_not_of("\r\n") + 1);
+  for (char& c : text) {
+    if (c == '\r' || c == '\n') c = ' ';
+  }
+  return Reply::Error(std::move(text));
 }
 
 }  // namespace seshat

@@ -24,7 +24,7 @@ std::unexpected<Error> TooLarge(std::string_view what, std::size_t limit) {
                    "reply exceeds " + std::string(what) + " of " + std::to_string(limit));
 }
 
-std::optional<std::int64_t> ParseInteger(std::string_view text) {
+std::optional<std::int64_t> ParseSigned(std::string_view text) {
   if (text.starts_with('+')) text.remove_prefix(1);
   std::int64_t value = 0;
   const char* const end = text.data() + text.size();
@@ -117,7 +117,7 @@ Result<RespDecoder::Step> RespDecoder::ReadLine(char type, std::string_view line
       value = Reply::Error(std::string(line));
       return Step::kValue;
     case ':':
-      if (const auto integer = ParseInteger(line)) {
+      if (const auto integer = ParseSigned(line)) {
         value = Reply::Integer(*integer);
         return Step::kValue;
       }
@@ -156,7 +156,7 @@ Result<RespDecoder::Step> RespDecoder::ReadLine(char type, std::string_view line
 }
 
 Result<RespDecoder::Step> RespDecoder::OpenText(char type, std::string_view line, Reply& value) {
-  const auto length = ParseInteger(line);
+  const auto length = ParseSigned(line);
   if (type == '$' && length == -1) {
     value = Reply::Null();
     return Step::kValue;
@@ -192,7 +192,7 @@ Result<RespDecoder::Step> RespDecoder::FinishText(Reply& value) {
 
 Result<RespDecoder::Step> RespDecoder::OpenAggregate(char type, std::string_view line,
                                                      Reply& value) {
-  const auto count = ParseInteger(line);
+  const auto count = ParseSigned(line);
   if (type == '*' && count == -1) {
     value = Reply::NullArray();
     return Step::kValue;

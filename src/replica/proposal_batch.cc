@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "seshat/base/check.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 namespace {
@@ -80,15 +80,10 @@ void DropIfOverLimit(Reply& reply, std::size_t& pipeline_bytes, std::size_t byte
     reply.text.replace(kEndBytes, reply.text.size() - 2 * kEndBytes, "...").shrink_to_fit();
     return;
   }
-  [[maybe_unused]] const Reply dropped = std::exchange(
-      reply, OutcomeUnknown(fmt::format("{}the replies of its pipeline exceed {} bytes "
-                                        "(limits.client_output_hard_bytes_max)",
-                                        kDroppedReplyPrefix, bytes_max)));
-}
-
-bool IsDroppedReply(const Reply& reply) {
-  return CodeOf(reply) == ReplyCode::kOutcomeUnknown &&
-         ReasonOf(reply).starts_with(kDroppedReplyPrefix);
+  [[maybe_unused]] const Reply dropped =
+      std::exchange(reply, ReplyDropped(fmt::format("the replies of its pipeline exceed {} bytes "
+                                                    "(limits.client_output_hard_bytes_max)",
+                                                    bytes_max)));
 }
 
 void ProposeBatch(ShardGroup& group, std::vector<std::string> commands, const TraceContext& trace,

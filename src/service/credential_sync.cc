@@ -127,8 +127,7 @@ void CredentialSync::ReportFile() {
               [weak = weak_from_this()](const Stage::Answer& answer) {
                 const auto self = weak.lock();
                 if (self == nullptr) return;
-                answer.Decoded().IsError() ? self->RunLater(&CredentialSync::CatchUp)
-                                           : self->CatchUp();
+                answer.reply.IsError() ? self->RunLater(&CredentialSync::CatchUp) : self->CatchUp();
               });
 }
 

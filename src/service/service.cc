@@ -22,7 +22,7 @@
 #include "seshat/cross_shard/shard_transaction.h"
 #include "seshat/cross_shard/shard_upkeep.h"
 #include "seshat/ports/periodic_task.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/event_feeds.h"
 #include "seshat/routing/forward_receiver.h"
 #include "seshat/routing/io_lane.h"
@@ -73,12 +73,18 @@ void FollowClusterSettings(const std::shared_ptr<Subsystems>& subsystems) {
 
 using OnHeld = UniqueFunction<void(Result<std::vector<HeldShard>>, ReleaseShards)>;
 
+std::unexpected<Error> NotHeld(const Reply& why) {
+  constexpr char kSlotsBusy[] =
+      "the shards could not be held: slots were moving or locked; try again";
+  return MakeError(ErrorCode::kUnavailable, why.turned_away ? kSlotsBusy : why.text);
+}
+
 Future<Reply> HoldAllShards(ShardCalls calls, OnHeld held) {
   const auto locks =
       std::make_shared<ShardTransaction>(calls, kFirstDataGroup, /*needs_room=*/false);
   const Reply reply = ToReply(co_await locks->LockAll());
   if (reply.IsError()) {
-    held(MakeError(ErrorCode::kUnavailable, reply.text), nullptr);
+    held(NotHeld(reply), nullptr);
     co_return reply;
   }
   std::vector<HeldShard> shards;
@@ -88,7 +94,7 @@ Future<Reply> HoldAllShards(ShardCalls calls, OnHeld held) {
   }
   held(std::move(shards), calls.lane().Bind([locks](UniqueFunction<void(Status)> released) {
     locks->Commit().Then([locks, released = std::move(released)](const CallStatus& end) mutable {
-      released(end ? Status() : MakeError(ErrorCode::kUnavailable, end.error().reply.text));
+      released(end ? Status() : NotHeld(end.error().reply));
     });
   }));
   co_return reply;

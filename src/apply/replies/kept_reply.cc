@@ -66,6 +66,7 @@ Reply ReadReply(std::string_view& bytes) {
       if (size > bytes.size()) ThrowMalformedReply();
       reply.text = bytes.substr(0, size);
       bytes.remove_prefix(size);
+      if (reply.IsError()) return Reply::Error(std::move(reply.text));
       break;
   }
   return reply;

@@ -37,7 +37,7 @@ std::optional<Reply> FindServedReply(Keyspace& rows, std::uint64_t number) {
 void AddServedEvent(Keyspace& rows, ServedClient served) {
   // An array that names a command to be routed again is bounded, and only the event can carry it.
   const Reply& reply = served.reply;
-  const bool has_moved = !reply.items.empty() && WhyTurnedAway(reply.items.front());
+  const bool has_moved = !reply.items.empty() && reply.items.front().turned_away;
   if (const std::size_t bytes = RoomOf(reply); bytes > kDefaultReplyRoom && !has_moved) {
     served.reply = NoRoomFor(bytes);
   }
@@ -47,7 +47,7 @@ void AddServedEvent(Keyspace& rows, ServedClient served) {
 Reply ReadServedReply(Transaction& txn, Arguments args) {
   std::optional<Reply> reply =
       FindServedReply(txn.rows(), static_cast<std::uint64_t>(ToInteger(args[1])));
-  return reply ? *std::move(reply) : Reply::Error("UNKNOWN outcome: the reply is no longer kept");
+  return reply ? *std::move(reply) : OutcomeUnknown("the reply is no longer kept");
 }
 
 Reply ConfirmServed(Transaction& txn, Arguments args) {

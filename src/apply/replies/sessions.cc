@@ -147,12 +147,11 @@ Row& SessionRow(Keyspace& rows, std::uint64_t session) {
 }
 
 bool IsKeptAsTurnedAway(std::string_view reply) {
-  return reply.starts_with(static_cast<char>(Reply::Type::kError)) &&
-         WhyTurnedAway(DecodeKept(reply));
+  return reply.starts_with(static_cast<char>(Reply::Type::kError)) && DecodeKept(reply).turned_away;
 }
 
 Reply NoLongerKept() {
-  return Reply::Error("UNKNOWN outcome: the reply is no longer kept");
+  return OutcomeUnknown("the reply is no longer kept");
 }
 
 // Forgets the oldest replies of at least `reply_bytes_min`, until the runs' `bytes` fit. Their
@@ -403,7 +402,7 @@ bool KeptReplies::IsBehindTurnedAway(const CommandOrigin& origin) const {
     return IsKeptAsTurnedAway(run.reply);
   }
   const std::optional<Reply> before = Find(origin.number - 1);
-  return before && WhyTurnedAway(*before);
+  return before && before->turned_away;
 }
 
 std::optional<Reply> KeptReplies::RefusalOf(const CommandOrigin& origin, const Reply& reply) const {

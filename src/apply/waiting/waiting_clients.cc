@@ -292,8 +292,7 @@ Reply CheckWaiting(Transaction& txn, Arguments args) {
   txn.rows().events().served.push_back(
       {.session = session,
        .number = number,
-       .reply =
-           Reply::Error("UNKNOWN outcome: this node was so far behind that it missed the reply")});
+       .reply = OutcomeUnknown("this node was so far behind that it missed the reply")});
   return Reply::Integer(0);
 }
 
@@ -317,7 +316,7 @@ struct NodeStart {
 
 void DropClient(Keyspace& rows, const StoredClient& client) {
   Remove(rows, client);
-  SendReply(rows, client, Reply::Error("CLUSTERDOWN this node was away; not applied"));
+  SendReply(rows, client, NotApplied("this node was away"));
   NoteChanges(rows, client.command);  // for those who stand behind it
 }
 

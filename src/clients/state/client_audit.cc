@@ -8,7 +8,6 @@
 
 #include "seshat/clients/console_address.h"
 #include "seshat/clients/users.h"
-#include "seshat/replica/outcome_replies.h"
 
 namespace seshat {
 
@@ -22,16 +21,15 @@ AuditEvent AuditEventOf(const ClientRecord& client, std::string_view command) {
   return event;
 }
 
-void SetAuditedError(std::string_view error, AuditEvent& event) {
-  const std::string_view code = error.substr(0, error.find(' '));
-  const ReplyCode known = CodeOf(error);
+void SetAuditedError(const Reply& error, AuditEvent& event) {
+  const std::string_view code = error.error_code();
   // These are the timeouts of a failover and of MIGRATE.
   const bool has_timed_out =
-      known == ReplyCode::kOther && (code == "CLUSTERDOWN" || code == "IOERR");
+      error.outcome == ReplyOutcome::kResult && (code == "CLUSTERDOWN" || code == "IOERR");
   event.reason = code;
   if (code == "NOPERM" || code == "NOAUTH" || code == "WRONGPASS") {
     event.outcome = AuditOutcome::kDenied;
-  } else if (known == ReplyCode::kOutcomeUnknown || has_timed_out) {
+  } else if (error.IsUnknown() || has_timed_out) {
     event.outcome = AuditOutcome::kUnknown;
   } else {
     event.outcome = AuditOutcome::kFailed;

@@ -86,7 +86,8 @@ void LocalClients::ReportScriptCalls(const std::string& encoded, const ClientRec
     event.via = "script";
     event.object = total.audited_object();
     event.count = total.calls();
-    if (total.is_error()) SetAuditedError(total.is_denied() ? "NOPERM" : "ERR", event);
+    if (total.is_error())
+      SetAuditedError(Reply::Error(total.is_denied() ? "NOPERM" : "ERR"), event);
     env_.Audit(std::move(event));
   }
   for (const std::string& line : calls.lines()) monitors.Tell(line);

@@ -90,8 +90,7 @@ void RequestMetrics::RecordForward(Duration took) {
   forward_seconds_.Observe(std::chrono::duration<double>(took).count());
 }
 
-void RequestMetrics::RecordError(std::string_view text) {
-  const std::string_view prefix = text.substr(0, text.find(' '));
+void RequestMetrics::RecordError(std::string_view prefix) {
   MutexLock lock(mutex_);
   const auto it = by_error_.find(prefix);
   if (it != by_error_.end()) {

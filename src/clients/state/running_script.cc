@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "seshat/clients/command_text.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 

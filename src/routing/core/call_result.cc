@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 
@@ -23,12 +23,11 @@ std::unexpected<CallFailure> CallUnavailable(const Error& why) {
 
 CallResult<Reply> ToCallResult(Reply answer) {
   if (!answer.IsError()) return answer;
-  const ReplyOutcome outcome = DecodeOutcome(answer);
-  if (outcome.turned_away) return CallTurnedAway(*outcome.turned_away);
+  if (answer.turned_away) return CallTurnedAway(*answer.turned_away);
   using Kind = CallFailure::Kind;
-  Kind kind = outcome.is_permanent ? Kind::kPermanent : Kind::kUnavailable;
-  if (outcome.code == ReplyCode::kWritesRefused) kind = Kind::kDiskFull;
-  if (outcome.IsUnknown()) kind = Kind::kOutcomeUnknown;
+  Kind kind = answer.error_code() == "ERR" ? Kind::kPermanent : Kind::kUnavailable;
+  if (answer.outcome == ReplyOutcome::kWritesRefused) kind = Kind::kDiskFull;
+  if (answer.IsUnknown()) kind = Kind::kOutcomeUnknown;
   return std::unexpected(CallFailure{kind, std::move(answer)});
 }
 

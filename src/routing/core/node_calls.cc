@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "seshat/clients/owned_arguments.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/broadcast.h"
 #include "seshat/routing/leader_client.h"
 

@@ -7,7 +7,7 @@
 
 #include "seshat/base/try.h"
 #include "seshat/keyspace/key_layout.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/resp/reply_decoder.h"
 #include "seshat/types/json_value.h"
 #include "seshat/v1/forward.pb.h"

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "seshat/apply/executor.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/shard_calls.h"
 
 namespace seshat {

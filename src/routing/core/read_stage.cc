@@ -190,7 +190,7 @@ void ReadStage::OnForwarded(NodeId /*from*/, ForwardReply reply) {
     answers_[open.index].needs_log =
         encoded.empty() && Has(answers_[open.index].spec->flags, CommandFlag::kAlone);
     SettleEncoded(open.index, std::move(encoded));
-    if (const std::size_t needed = answers_[open.index].outcome.room_needed;
+    if (const std::size_t needed = RoomNeededBy(answers_[open.index].reply);
         needed > 0 && room != 0) {
       client()->reply_room.OnShortage(room, needed, open.index, answers_.size());
     }
@@ -262,7 +262,7 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
 }
 
 void ReadStage::OnSettled(const Open& open) {
-  if (answers_[open.index].outcome.turned_away) {
+  if (answers_[open.index].reply.turned_away) {
     is_turned_away_ = true;
     answers_[open.index].unsent = std::make_unique<UnsentCommand>(
         UnsentCommand{.encoded = Encode(open), .kind = ForwardKind::kReads});

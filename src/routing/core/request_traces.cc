@@ -11,7 +11,7 @@ namespace {
 // The text of the first error among the replies; empty: there is none.
 std::string_view FirstError(const Stage& stage) {
   for (const Stage::Answer& answer : stage.answers()) {
-    if (answer.outcome.is_error) return answer.ErrorText();
+    if (answer.reply.IsError()) return answer.reply.text;
   }
   return {};
 }

@@ -5,7 +5,7 @@
 
 #include "seshat/apply/command_scope.h"
 #include "seshat/commands/command_table.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 

@@ -3,8 +3,8 @@
 #include <utility>
 #include <vector>
 
-#include "seshat/replica/outcome_replies.h"
 #include "seshat/replica/proposal_batch.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 namespace {
@@ -33,7 +33,7 @@ Result<Reply> SystemResultOf(const ForwardReply& reply) {
                                                   : reply.message);
   }
   Reply only = DecodeForwardedReply(reply.replies.size() == 1 ? reply.replies.front() : "");
-  if (CodeOf(only) != ReplyCode::kOutcomeUnknown) return only;
+  if (!only.IsUnknown()) return only;
   return MakeError(ErrorCode::kOutcomeUnknown, "the leader's reply does not decode");
 }
 

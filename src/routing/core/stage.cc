@@ -20,11 +20,6 @@ Reply Stage::Answer::Decoded() const {
   return encoded.empty() ? reply : DecodeForwardedReply(encoded);
 }
 
-std::string_view Stage::Answer::ErrorText() const {
-  if (encoded.starts_with('-')) return std::string_view(encoded).substr(1, encoded.size() - 3);
-  return reply.IsError() ? reply.text : std::string_view();
-}
-
 std::optional<WaitingReply> Stage::Answer::Waiting() const {
   constexpr std::string_view kWaiting = "WAITING ";
   std::string_view text = encoded;
@@ -72,10 +67,10 @@ void Stage::Settle(std::size_t index, Reply reply) {
 }
 
 void Stage::SettleEncoded(std::size_t index, std::string encoded) {
+  if (encoded.starts_with('-')) return Settle(index, DecodeForwardedReply(encoded));
   SESHAT_CHECK(!answers_[index].settled);
   answers_[index].settled = true;
   answers_[index].encoded = std::move(encoded);
-  answers_[index].outcome = DecodeOutcome(answers_[index].ErrorText());
 }
 
 void Stage::SettleAll(const Reply& reply) {

@@ -68,7 +68,8 @@ Future<Reply> StageMessages::Publish(const StageSetup& setup, std::vector<Stage:
     const bool is_skipped = answer.unsent != nullptr || (is_abandoned && answer.reply.IsError());
     for (const Message& message : command.messages) {
       const bool has_item = message.place && *message.place < answer.reply.items.size();
-      if (!is_skipped && (!message.place || has_item || IsDroppedReply(answer.reply))) {
+      if (!is_skipped &&
+          (!message.place || has_item || answer.reply.outcome == ReplyOutcome::kReplyDropped)) {
         Reply receivers = Reply::Integer(static_cast<std::int64_t>(copies.Publish(
             MessageOf(*message.spec, message.arguments, {lane.session(), message.number}))));
         if (message.place && setup.client != nullptr) setup.client->may_have_unsent_messages = true;

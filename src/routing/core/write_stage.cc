@@ -13,8 +13,7 @@
 #include "seshat/apply/data_command_table.h"
 #include "seshat/base/check.h"
 #include "seshat/clients/client_audit.h"
-#include "seshat/replica/outcome_replies.h"
-#include "seshat/replica/proposal_batch.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/broadcast.h"
 #include "seshat/routing/proposal_gate.h"
 #include "seshat/routing/request_traces.h"
@@ -305,8 +304,8 @@ void WriteStage::EndForward(NodeId leader) {
 
 void WriteStage::OnForwarded(NodeId leader, ForwardReply reply) {
   if (reply.status == ForwardReply::Status::kRefused) {
-    const bool is_full = CodeOf(reply.message) == ReplyCode::kWritesRefused;
     const Reply error = Reply::Error(std::move(reply.message));
+    const bool is_full = error.outcome == ReplyOutcome::kWritesRefused;
     if (!is_full || !RefuseGrowth(leader, error) || open_.empty())
       return End(RefusedBy(leader, error));
     return FollowHint(kNoNode, leader);
@@ -411,7 +410,7 @@ void WriteStage::PublishAndFinish() {
 
 void WriteStage::OnFinished() {
   if (!is_coordinated()) return;
-  const auto has_run = [](const Stage::Answer& answer) { return !answer.outcome.is_error; };
+  const auto has_run = [](const Stage::Answer& answer) { return !answer.reply.IsError(); };
   env().Count("cross_shard_transactions_total",
               "Commands of this node's clients that the coordinator has run.",
               static_cast<std::size_t>(std::ranges::count_if(answers_, has_run)));
@@ -423,8 +422,7 @@ void WriteStage::Answer(const Open& open, Reply reply) {
 }
 
 void WriteStage::Fail(const Open& open, Reply error) {
-  const bool may_be_waiting =
-      open.may_wait && (may_be_applied_ || !DecodeOutcome(error).IsNotApplied());
+  const bool may_be_waiting = open.may_wait && (may_be_applied_ || !error.IsNotApplied());
   Settle(open.index, std::move(error));
   OnAnswered(open, /*keeps_number=*/may_be_waiting);
   if (may_be_waiting) CancelWait(open.number);
@@ -464,36 +462,34 @@ void WriteStage::OnShortage(const Open& open, std::size_t bytes) {
 void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
   const bool is_of_lane = open.number.session == lane().session();
   Stage::Answer& answer = answers_[open.index];
-  const bool was_turned_away = answer.outcome.turned_away.has_value();
+  const bool was_turned_away = answer.reply.turned_away.has_value();
   reply_bytes_ += answer.ReplyBytes();
   // The commands behind a refused one are sent again like those that have found no room.
   if (has_refused_reply_ && was_turned_away) answer.Replace(ReplyOf(TurnedAway::kNoRoom));
-  if (answer.outcome.room_needed > 0) OnShortage(open, answer.outcome.room_needed);
+  if (const std::size_t needed = RoomNeededBy(answer.reply); needed > 0) OnShortage(open, needed);
   // The stored reply that a repeated command gets does not list the calls of its scripts.
-  if (open.runs_scripts && client() != nullptr && (may_be_applied_ || answer.outcome.IsUnknown())) {
+  if (open.runs_scripts && client() != nullptr && (may_be_applied_ || answer.reply.IsUnknown())) {
     AuditLostScriptCalls(env(), *client(), *answer.spec);
   }
   // These refusals are not kept under a client's own number, so an earlier copy may still run.
   // Only another attempt can tell.
   if ((is_coordinated() || has_refused_reply_) && !is_of_lane && may_be_applied_ &&
-      !answer.outcome.turned_away && answer.outcome.IsNotApplied()) {
+      !answer.reply.turned_away && answer.reply.IsNotApplied()) {
     const bool may_pass =
-        answer.outcome.code == ReplyCode::kNotApplied && !answer.outcome.is_permanent;
+        answer.reply.outcome == ReplyOutcome::kNotApplied && answer.reply.error_code() != "ERR";
     answer.Replace(
         may_pass ? ReplyOf(TurnedAway::kBehind)
                  : OutcomeUnknown("a leader was lost, and the command could not be repeated"));
   }
   // Running the read again could show it a later write of its pipeline.
-  if (open.role.only_reads && answer.outcome.IsUnknown()) {
-    std::string reason = ReasonOf(answer.Decoded());
-    if (reason.starts_with(kDroppedReplyPrefix)) reason.erase(0, kDroppedReplyPrefix.size());
-    answer.Replace(Reply::Error("TRYAGAIN " + reason));
+  if (open.role.only_reads && answer.reply.IsUnknown()) {
+    answer.Replace(Reply::Error("TRYAGAIN " + ReasonOf(answer.reply)));
   }
   const auto refusal = refusals_.find(open.index);
   if (refusal != refusals_.end() && (!open.asks_for_reply || was_turned_away)) {
     answer.Replace(std::move(refusal->second));
     turned_away_.push_back(open.number.number);  // the no-op may have been
-  } else if (answer.outcome.turned_away) {
+  } else if (answer.reply.turned_away) {
     answer.unsent = std::make_unique<UnsentCommand>(
         UnsentCommand{.encoded = open.command.substr(0, open.origin_at),
                       .runs_scripts = open.runs_scripts,
@@ -524,9 +520,9 @@ Reply WriteStage::Refusal(const Error& why) const {
 }
 
 void WriteStage::WaitForRoom(const Error& why) {
-  const bool is_busy = CodeOf(why.message()) == ReplyCode::kScriptBusy;
-  if (!is_busy || client() == nullptr || may_be_applied_) return LeaderClient::WaitForRoom(why);
   const Reply busy = Reply::Error(why.message());
+  if (busy.outcome != ReplyOutcome::kScriptBusy || client() == nullptr || may_be_applied_)
+    return LeaderClient::WaitForRoom(why);
   for (const Open& open : open_) {
     Answer(open, answers_[open.index].spec->node.runs_queue ? ExecAborted(busy) : busy);
   }

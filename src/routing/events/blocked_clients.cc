@@ -9,7 +9,7 @@
 #include "seshat/apply/executor.h"
 #include "seshat/apply/reply_delivery.h"
 #include "seshat/keyspace/applied_state.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/proposal_gate.h"
 #include "seshat/routing/shard_calls.h"
 
@@ -222,7 +222,7 @@ void BlockedClients::OnNewTerm() {
 void BlockedClients::OnServed(std::span<const ServedClient> clients) {
   for (const ServedClient& served : clients) {
     if (served.session - first_session_ >= kSessionsOfANode) continue;
-    if (WhyTurnedAway(served.reply) != TurnedAway::kNoRoom) Confirm(served.number);
+    if (served.reply.turned_away != TurnedAway::kNoRoom) Confirm(served.number);
     OnReply done;
     {
       MutexLock lock(mutex_);

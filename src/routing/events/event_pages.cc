@@ -42,6 +42,7 @@ bool ReadServedReply(const v1::EventPage::Reply& in, Reply& reply) {
   reply.integer = in.integer();
   reply.number = in.number();
   reply.text = in.text();
+  if (reply.IsError()) reply = Reply::Error(in.text());
   return std::all_of(in.items().begin(), in.items().end(), [&](const auto& item) {
     return ReadServedReply(item, reply.items.emplace_back());
   });

@@ -18,7 +18,7 @@
 #include "seshat/clients/owned_arguments.h"
 #include "seshat/commands/argument_reading.h"
 #include "seshat/keyspace/error_replies.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 namespace {
@@ -34,7 +34,6 @@ constexpr std::size_t kRoundBytesTarget = 4 << 20;
 constexpr std::size_t kMonitorBytesMax = 1 << 20;
 // Lua gets an eighth of the node's memory, but enough to work with the largest value.
 constexpr std::size_t kLuaBytesMin = 64 << 20;
-constexpr char kDeniedInScript[] = "ERR ACL failure in script: ";
 
 // What follows the name of a script or function: numkeys key [key ...] arg [arg ...].
 std::expected<ScriptCall, Reply> SplitArguments(Arguments from_numkeys, Reply if_no_number) {
@@ -83,7 +82,7 @@ std::optional<Reply> DenialInScript(LocalClients& clients, const User* user,
                        .context = "lua",
                        .object = std::string(denial->object),
                        .user = user->name});
-  return ErrorQuoting(kDeniedInScript + denial->Message(user->name));
+  return ErrorQuoting("ERR ACL failure in script: " + denial->Message(user->name));
 }
 
 Reply FlagNames(const ScriptFlags& flags) {
@@ -100,10 +99,10 @@ Reply FlagNames(const ScriptFlags& flags) {
 }
 
 void CountCall(v1::ScriptCalls& calls, const CommandSpec& spec, const AuditedCall& call,
-               const Reply& reply, Duration took) {
-  const bool is_error = reply.IsError();
+               bool was_denied, Duration took) {
+  const bool is_error = !call.has_succeeded;
   const bool is_audited = Has(spec.flags, CommandFlag::kAudited);
-  const bool is_denied = is_audited && reply.text.starts_with(kDeniedInScript);
+  const bool is_denied = is_audited && was_denied;
   const bool has_object = is_audited && spec.run != nullptr && spec.node.audited_object != nullptr;
   const std::string object = has_object ? spec.node.audited_object(call) : std::string();
   auto& totals = *calls.mutable_totals();
@@ -152,16 +151,15 @@ class ScriptRunner::Host final : public ScriptHost, private ScriptCaller {
     }
     const MonotonicTime begun_at = env.Now();
     AccessTimes::Batch(runner_.clients_.access_times, begun_at).Touch(spec, arguments);
-    Reply reply = Run(spec, arguments);
+    const auto denial = DenialInScript(runner_.clients_, runner_.user_.get(), spec, arguments);
+    Reply reply = denial ? *denial : Run(spec, arguments);
     CountCall(runner_.calls_, spec,
               {.arguments = arguments, .database = database_, .has_succeeded = !reply.IsError()},
-              reply, env.Now() - begun_at);
+              denial.has_value(), env.Now() - begun_at);
     return reply;
   }
 
   Reply Run(const CommandSpec& spec, Arguments arguments) {
-    const auto denial = DenialInScript(runner_.clients_, runner_.user_.get(), spec, arguments);
-    if (denial) return *denial;
     const bool writes = Has(spec.flags, CommandFlag::kWrite | CommandFlag::kMayReplicate);
     if (writes && !may_write_) {
       return Reply::Error("ERR Write commands are not allowed from read-only scripts.");
@@ -376,7 +374,7 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
     Take(why == TurnedAway::kBehind ? round_->EndRun(origin, ReplyOf(*why))
                                     : round_->EndRun(origin, reply));
     // Each undone command repeats the round, so it ends with the first that has found no room.
-    if (known != stopped.end() && RoomNeededBy(reply.text) > 0) break;
+    if (known != stopped.end() && RoomNeededBy(reply) > 0) break;
   }
   return outcomes;
 }
@@ -416,7 +414,7 @@ Reply ScriptRunner::RunClientCommand(const DataCommand& command, std::string_vie
   database_ = command.database;
   is_read_only_ = Has((*spec)->flags, CommandFlag::kReadOnly);
   Reply reply = (this->*(*spec)->node.before_log)(command.arguments);
-  if (WhyTurnedAway(reply)) reply.text.insert(0, "ERR ");  // or it would be sent again
+  if (reply.turned_away) reply = Reply::Error("ERR " + reply.text);  // or it would be sent again
   NoteStop(reply);
   return reply;
 }

@@ -9,7 +9,7 @@
 #include "seshat/base/ascii_case.h"
 #include "seshat/clients/client_audit.h"
 #include "seshat/keyspace/error_replies.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 namespace {
@@ -146,7 +146,7 @@ bool Authenticate(Session& session, std::string_view command, std::string_view u
     AuditEvent event = AuditEventOf(*session.record, InLowerCase(command));
     // A name that no user has may be a password.
     event.user = session.node->clients.users.Find(user) != nullptr ? user : kAuditedUnknownUser;
-    SetAuditedError("WRONGPASS", event);
+    SetAuditedError(Reply::Error("WRONGPASS"), event);
     session.node->env.Audit(std::move(event));
     return false;
   }

@@ -300,9 +300,9 @@ void ClientConnection::OnStageWaits() {
 void ClientConnection::OnUnblocked(const BlockedCommand::InShard& wait, const Reply& reply) {
   Resume([&] {
     SetBlocked(false);
-    const std::size_t announced_bytes = reply.IsError() ? RoomNeededBy(reply.text) : 0;
+    const std::size_t announced_bytes = RoomNeededBy(reply);
     if (reply.IsError() && announced_bytes == 0 && node_.feeds.is_leaving()) return false;
-    if (reply.items.size() == 2 && WhyTurnedAway(reply.items[0])) {  // its slot has moved
+    if (reply.items.size() == 2 && reply.items[0].turned_away) {  // its slot has moved
       dispatcher_.Route(*wait.spec, {.encoded = reply.items[1].text}, blocked_.until);
     } else {
       blocked_.until.reset();

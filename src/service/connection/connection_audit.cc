@@ -65,7 +65,7 @@ void ConnectionAudit::OnClosed(const Stage* stage) {
     const Stage::Answer* const answer =
         stage != nullptr && i < stage->answers().size() ? &stage->answers()[i] : nullptr;
     const bool is_refused = answer != nullptr && answer->settled && answer->reply.IsError() &&
-                            !answer->outcome.turned_away;
+                            !answer->reply.turned_away;
     // The stage may hold only a late step of EXEC, whose error says nothing about the others.
     const bool is_step = is_refused && pending_.front().place &&
                          (answer->spec == nullptr || !answer->spec->node.runs_queue);
@@ -92,15 +92,15 @@ void ConnectionAudit::Record(PendingAudit& pending, const Reply* reply) const {
   // A command that closes its connection has an empty reply, whose text may be an error.
   if (reply != nullptr &&
       (reply->IsError() || (reply->type == Reply::Type::kNone && !reply->text.empty()))) {
-    SetAuditedError(reply->text, event);
+    SetAuditedError(*reply, event);
   } else if (pending.is_discarded) {
-    SetAuditedError("EXECABORT", event);
+    SetAuditedError(Reply::Error("EXECABORT"), event);
   } else if (pending.is_queued) {
     return;
   } else if (reply == nullptr) {
     event.outcome = AuditOutcome::kUnknown;
   } else if (reply->type == Reply::Type::kNullArray || reply->type == Reply::Type::kNull) {
-    SetAuditedError("WATCH", event);
+    SetAuditedError(Reply::Error("WATCH"), event);
   } else {
     event.object = std::move(pending.object_if_ok);
   }

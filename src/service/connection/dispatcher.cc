@@ -15,7 +15,7 @@
 #include "seshat/apply/pipelined_commands.h"
 #include "seshat/base/check.h"
 #include "seshat/cross_shard/scattered_reads.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/broadcast.h"
 #include "seshat/routing/request_traces.h"
 
@@ -49,7 +49,7 @@ bool IsUnsent(const Stage::Answer& answer) {
 }
 
 bool IsOverBound(const Stage::Answer& answer) {
-  return IsUnsent(answer) && answer.outcome.turned_away == TurnedAway::kOverBound;
+  return IsUnsent(answer) && answer.reply.turned_away == TurnedAway::kOverBound;
 }
 
 std::expected<const ShardRoute*, Reply> RouteOf(const QueuedTransaction& queued,
@@ -477,7 +477,7 @@ bool Dispatcher::ReadOnTheSpot(const CommandSpec& spec, Arguments arguments,
       env_.ports.fatal->StopNode(std::move(outcome).error().WithContext("read"));
       return Answer(&spec, Unreadable("this node is stopping"));
     }
-    if (outcome->kind == ReadOutcome::Kind::kReply && !WhyTurnedAway(outcome->reply)) {
+    if (outcome->kind == ReadOutcome::Kind::kReply && !outcome->reply.turned_away) {
       const std::size_t bytes = ReplyMemoryBytes(outcome->reply);
       if (session_.record->memory.Admit(replies_.buffered_bytes() + bytes))
         return Answer(&spec, std::move(outcome->reply));
@@ -524,7 +524,7 @@ bool Dispatcher::Repeat(Stage& done, std::optional<MonotonicTime> waits_until) {
   if (!HasUnsent(done)) return false;
   const auto next = std::ranges::find_if(done.answers(), IsUnsent);
   if (next == done.answers().end() || IsOverBound(*next) ||
-      next->outcome.turned_away == TurnedAway::kNoRoom) {
+      next->reply.turned_away == TurnedAway::kNoRoom) {
     TakePostponed(done);
   } else {
     Route(done.TakeAnswers(), waits_until);

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "seshat/base/ascii_case.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 namespace {

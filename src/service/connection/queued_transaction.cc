@@ -79,7 +79,7 @@ std::optional<Reply> ExecCompletion::Advance(Session& session, const ShardCalls&
   } else if (reply.type == Reply::Type::kArray) {
     applied_ = std::move(reply.items);
     replies_.reserve(applied_.size() + own_commands_.size());
-  } else if (IsDroppedReply(reply)) {
+  } else if (reply.outcome == ReplyOutcome::kReplyDropped) {
     dropped_ = std::move(reply);
   } else {
     return reply;  // not run, or nobody knows

@@ -46,7 +46,7 @@ void ReplyWriter::Write(const CommandSpec* spec, const Reply& reply, MonotonicTi
   };
   audit_.OnReply(reply);
   write_all(session_.first_replies);
-  if (reply.IsError()) metrics_.RecordError(reply.text);
+  if (reply.IsError()) metrics_.RecordError(reply.error_code());
   done_.push_back({.spec = spec, .is_error = reply.IsError(), .started_at = started_at});
   if (DropsReply(spec)) return session_.replies_after_exec.clear();
   // The replies of a pipeline are mostly alike.
@@ -62,9 +62,7 @@ void ReplyWriter::Write(const CommandSpec* spec, const Reply& reply, MonotonicTi
 void ReplyWriter::Write(const Stage::Answer& answer, MonotonicTime started_at) {
   if (answer.encoded.empty()) return Write(answer.spec, answer.reply, started_at);
   audit_.OnReply(answer);
-  const bool is_error = answer.encoded.front() == '-';
-  if (is_error) metrics_.RecordError(std::string_view(answer.encoded).substr(1));
-  done_.push_back({.spec = answer.spec, .is_error = is_error, .started_at = started_at});
+  done_.push_back({.spec = answer.spec, .started_at = started_at});
   if (DropsReply(answer.spec)) return;
   has_replies_of_writes_ |= MayHoldRemovedData(answer.spec, answer.encoded);
   out_ += answer.encoded;

@@ -9,7 +9,7 @@
 
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/reply_delivery.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/read_stage.h"
 
 namespace seshat {
@@ -40,14 +40,14 @@ void ServedReplyStage::Start() {
 }
 
 void ServedReplyStage::OnRead(Answer answer) {
-  if (!answer.outcome.is_error) {
+  if (!answer.reply.IsError()) {
     answer.encoded.empty() ? Settle(0, std::move(answer.reply))
                            : SettleEncoded(0, std::move(answer.encoded));
     return Finish();
   }
-  const bool is_gone = answer.outcome.IsUnknown();
+  const bool is_gone = answer.reply.IsUnknown();
   if (!is_gone && !env().stopping && env().Now() < gives_up_at_) return StartSoon();
-  SettleAll(OutcomeUnknown("the reply could not be read: " + ReasonOf(answer.Decoded())));
+  SettleAll(OutcomeUnknown("the reply could not be read: " + ReasonOf(answer.reply)));
 }
 
 void ServedReplyStage::StartSoon() {

@@ -23,7 +23,7 @@
 #include "seshat/cross_shard/routing_stage.h"
 #include "seshat/keyspace/error_replies.h"
 #include "seshat/keyspace/key_layout.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/service/parameter_check.h"
 
 namespace seshat {

@@ -9,7 +9,7 @@
 
 #include "seshat/cluster/settings_changes.h"
 #include "seshat/cluster/system_state_machine.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 namespace {

@@ -13,7 +13,7 @@ namespace seshat {
 AuditEvent AuditEventOf(const ClientRecord& client, std::string_view command);
 
 // Sets the outcome and the reason from an error reply. Only the error's code is kept.
-void SetAuditedError(std::string_view error, AuditEvent& event);
+void SetAuditedError(const Reply& error, AuditEvent& event);
 
 // The scripts of `spec` may have run, but the list of their calls was lost. Records an unknown
 // outcome if one of those calls could have been an audited one.

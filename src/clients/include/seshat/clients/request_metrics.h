@@ -61,7 +61,7 @@ class RequestMetrics {
   // Writes were forwarded to the leader, which has answered, or the call failed.
   void RecordForward(Duration took);
   // An error reply of these words left. Only for its first word, and only so many different ones.
-  void RecordError(std::string_view text) SESHAT_EXCLUDES(mutex_);
+  void RecordError(std::string_view prefix) SESHAT_EXCLUDES(mutex_);
   void AddInFlight(std::size_t requests);
   void RemoveInFlight(std::size_t requests);
   // Bytes read from clients, and written to them.

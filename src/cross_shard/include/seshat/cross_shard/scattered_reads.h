@@ -18,7 +18,7 @@ bool ListsAllKeys(const CommandSpec& spec);
 bool ContinuesScan(const CommandSpec& spec, Arguments arguments);
 
 // Each of `slots` is read exactly once, also while slots move. All but SCAN and WATCH
-// show one moment. After a reply that WhyTurnedAway knows, another attempt may succeed. Pre:
+// show one moment. After a reply with `turned_away`, another attempt may succeed. Pre:
 // ListsAllKeys(spec), and `slots` are those of whole shards; or IsScattered(spec), and they are
 // all. Threads: on the lane.
 Future<Reply> Scatter(ShardCalls calls, const CommandSpec& spec, const DataCommand& command,

@@ -12,7 +12,7 @@
 
 #include "seshat/base/ids.h"
 #include "seshat/base/slot_set.h"
-#include "seshat/resp/reply.h"
+#include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 
@@ -62,29 +62,6 @@ struct SlotLock {
 
   bool operator==(const SlotLock&) const = default;
 };
-
-// Why a shard did not run a command. Its node routes it again.
-enum class TurnedAway {
-  kElsewhere,    // the shard does not serve one of its slots
-  kLocked,       // by a transaction across shards
-  kLockedAlone,  // only by locks that are alone
-  kBehind,       // the command before it was turned away
-  kNotYet,       // a read has waited for a while for a lock or a change
-  kOverBound,    // a bounded read has to run outside the log
-  kNoRoom,       // its reply does not fit into the room that its node has reserved
-};
-
-// An error reply that no command and no script can give.
-Reply ReplyOf(TurnedAway why);
-// `error` is the text of an error reply. Nothing: it is another one.
-std::optional<TurnedAway> WhyTurnedAway(std::string_view error);
-inline std::optional<TurnedAway> WhyTurnedAway(const Reply& reply) {
-  return reply.IsError() ? WhyTurnedAway(reply.text) : std::nullopt;
-}
-// TurnedAway::kNoRoom, with the size of the reply.
-Reply NoRoomFor(std::size_t reply_bytes);
-// That size, from the text of the error; 0 if it gives none.
-std::size_t RoomNeededBy(std::string_view error);
 
 // A part of the row `applied`.
 // Threads: a value type.

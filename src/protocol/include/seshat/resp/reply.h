@@ -2,12 +2,34 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 namespace seshat {
+
+// What a reply says about its command.
+enum class ReplyOutcome : std::uint8_t {
+  kResult,  // including Redis's own errors
+  kNotApplied,
+  kScriptBusy,     // not applied either
+  kWritesRefused,  // likewise
+  kUnknown,
+  kReplyDropped,  // applied, but the client cannot learn the result
+};
+
+// Why a shard did not run a command. Its node routes it again.
+enum class TurnedAway : std::uint8_t {
+  kElsewhere,    // the shard does not serve one of its slots
+  kLocked,       // by a transaction across shards
+  kLockedAlone,  // only by locks that are alone
+  kBehind,       // the command before it was turned away
+  kNotYet,       // a read has waited for a while for a lock or a change
+  kOverBound,    // a bounded read has to run outside the log
+  kNoRoom,       // its reply does not fit into the room that its node has reserved
+};
 
 // A tree of RESP3 values; the encoder degrades it for RESP2 as Redis does.
 // Threads: a value type; owned by its user.
@@ -35,6 +57,8 @@ struct Reply {
   };
 
   Type type = Type::kNull;
+  ReplyOutcome outcome = ReplyOutcome::kResult;
+  std::optional<TurnedAway> turned_away = {};
   std::int64_t integer = 0;
   double number = 0;
   std::string text;
@@ -42,6 +66,8 @@ struct Reply {
 
   static Reply Simple(std::string_view text);
   static Reply Ok() { return Simple("OK"); }
+  // Shards store and nodes forward only the text of an error. So this derives `outcome` and
+  // `turned_away` from it, and is the only way to make an error.
   static Reply Error(std::string text);
   static Reply Integer(std::int64_t value);
   static Reply Bulk(std::string text);
@@ -61,8 +87,16 @@ struct Reply {
   static Reply ByProtocol(Reply resp2, Reply resp3);  // Pre: neither is an error.
 
   bool IsError() const { return type == Type::kError; }
+  bool IsUnknown() const { return outcome >= ReplyOutcome::kUnknown; }
+  bool IsNotApplied() const { return outcome != ReplyOutcome::kResult && !IsUnknown(); }
+  // RESP's type of an error, such as "ERR" or "NOPERM".
+  std::string_view error_code() const { return std::string_view(text).substr(0, text.find(' ')); }
   bool IsNull() const { return type == Type::kNull || type == Type::kNullArray; }
   bool operator==(const Reply&) const = default;
 };
+
+// An error reply that quotes a client's bytes: line breaks, which would end the reply early,
+// become blanks, and go at its end.
+Reply ErrorQuoting(std::string text);
 
 }  // namespace seshat

@@ -19,9 +19,6 @@ namespace seshat {
 // Counts the reply of an applied command, and replaces it with an error if it is too much.
 // An error is shortened instead: it may say that a transaction was aborted.
 void DropIfOverLimit(Reply& reply, std::size_t& pipeline_bytes, std::size_t bytes_max);
-// The reason of that error begins with these words.
-inline constexpr std::string_view kDroppedReplyPrefix = "the command was applied, but ";
-bool IsDroppedReply(const Reply& reply);
 
 // Proposes `commands` in order. `done` is called once, with an outcome for each, on the thread that
 // brings the last one, which may be this one before this function returns. `trace`: of all of them.

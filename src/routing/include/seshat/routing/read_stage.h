@@ -16,7 +16,7 @@
 #include "seshat/apply/command_read_ahead.h"
 #include "seshat/apply/executor.h"
 #include "seshat/clients/owned_arguments.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/leader_client.h"
 #include "seshat/routing/stage.h"
 

@@ -16,7 +16,7 @@
 #include "seshat/base/time.h"
 #include "seshat/base/trace_context.h"
 #include "seshat/commands/command_spec.h"
-#include "seshat/replica/outcome_replies.h"
+#include "seshat/resp/outcome_replies.h"
 #include "seshat/resp/reply.h"
 #include "seshat/resp/request.h"
 #include "seshat/routing/io_lane.h"
@@ -89,21 +89,17 @@ class Stage : public std::enable_shared_from_this<Stage> {
     const CommandSpec* spec = nullptr;  // null: it named no command
     bool settled = false;
     Reply reply = {};
-    std::string encoded = {};  // when not empty, instead of `reply`: another node has encoded it
-    bool needs_log = false;    // a read that has to change something: it has no reply yet
+    // If not empty, it replaces `reply`: another node has encoded it. It is never an error.
+    std::string encoded = {};
+    bool needs_log = false;  // a read that has to change something: it has no reply yet
     std::unique_ptr<UnsentCommand> unsent = {};  // it was turned away: the reply only says why
-    // Decoded once, when the reply arrives. So change the reply only through Replace.
-    ReplyOutcome outcome = DecodeOutcome(ErrorText());
 
     Reply Decoded() const;
     std::size_t ReplyBytes() const { return encoded.empty() ? RoomOf(reply) : encoded.size(); }
     void Replace(Reply other) {
       reply = std::move(other);
       encoded.clear();
-      outcome = DecodeOutcome(reply);
     }
-    // The text of an error reply; empty for others.
-    std::string_view ErrorText() const;
     // Set if a blocking command has found nothing, and its client waits in the shard.
     // Pre: it answers a blocking command, or a no-op with the number of one.
     std::optional<WaitingReply> Waiting() const;
