@@ -3,7 +3,9 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS command_docs.json
 file(READ command_docs.json docs)
 string(REPLACE "\n" "\n)json\",\nR\"json(" docs "R\"json(${docs})json\"")
 file(GENERATE OUTPUT command_docs.inc CONTENT "${docs}")
-set_source_files_properties(command_docs.cc PROPERTIES INCLUDE_DIRECTORIES ${CMAKE_CURRENT_BINARY_DIR})
+# It only parses that text, which is not worth the time that -O2 takes for the JSON library.
+set_source_files_properties(command_docs.cc PROPERTIES INCLUDE_DIRECTORIES ${CMAKE_CURRENT_BINARY_DIR}
+                                                       COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-O1>)
 
 seshat_layer(commands
   SOURCES

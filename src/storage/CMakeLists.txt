@@ -1,14 +1,12 @@
 seshat_layer(storage
   SOURCES
-    files/bounded_file.cc files/crc32c.cc files/directory_lock.cc files/disk_reserve.cc
+    files/crc32c.cc files/directory_lock.cc files/disk_reserve.cc
     files/framed_file.cc files/identity_file.cc files/posix_file.cc
-    files/disk_probe.cc files/metered_file_system.cc files/rocks_status.cc
-    recovery/manifest_check.cc recovery/rocksdb_files.cc
-    recovery/wal_check.cc recovery/wal_file_system.cc recovery/wal_reader.cc
-    recovery/wal_record.cc
+    files/disk_probe.cc
+    recovery/rocksdb_files.cc recovery/wal_check.cc recovery/wal_reader.cc
     rows/changed_keys.cc rows/key_filter.cc rows/new_range.cc rows/row_index.cc rows/row_table.cc
     rows/row_table_filter.cc rows/table_row.cc rows/table_view.cc
-    db/compaction_delay.cc db/database.cc db/family_layout.cc db/family_view.cc db/ingestion_gate.cc
+    db/database.cc db/family_layout.cc db/family_view.cc
     db/read_only_database.cc db/rocks_options.cc db/table_counts.cc db/table_files.cc
     db/small_files.cc db/tombstone_compactor.cc
     db/family_reaper.cc db/sliced_compaction.cc db/write_out.cc db/write_throttle.cc
@@ -39,6 +37,14 @@ seshat_layer(storage
 # The packaged RocksDB is built without type information: a class that inherits from one of its
 # classes must be too, and UBSan's vptr check has nothing to look at in any file that uses them.
 target_compile_options(seshat_storage PRIVATE -fno-sanitize=vptr)
+# These have a target of their own, because a file with its own options cannot join a unity batch.
+add_library(seshat_storage_no_rtti OBJECT
+  db/compaction_delay.cc db/ingestion_gate.cc files/bounded_file.cc files/metered_file_system.cc
+  files/rocks_status.cc recovery/manifest_check.cc recovery/wal_file_system.cc recovery/wal_record.cc)
+target_compile_options(seshat_storage_no_rtti PRIVATE -fno-rtti -fno-sanitize=vptr)
+target_include_directories(seshat_storage_no_rtti PRIVATE . include)
+target_link_libraries(seshat_storage_no_rtti PRIVATE $<TARGET_PROPERTY:seshat_storage,LINK_LIBRARIES>)
+target_sources(seshat_storage PRIVATE $<TARGET_OBJECTS:seshat_storage_no_rtti>)
 if(TARGET storage_test)
   target_compile_options(storage_test PRIVATE -fno-sanitize=vptr)
   # The disk of these tests, and of others that need one which fails: they link it, and are given
@@ -57,9 +63,5 @@ if(TARGET storage_test)
     target_link_options(seshat_faulty_disk INTERFACE LINKER:--wrap=${call})
   endforeach()
 endif()
-set_source_files_properties(
-  db/compaction_delay.cc db/ingestion_gate.cc files/bounded_file.cc files/rocks_status.cc
-  files/metered_file_system.cc
-  recovery/manifest_check.cc recovery/wal_file_system.cc recovery/wal_record.cc
-  ${SESHAT_SUPPORT}/storage/faulty_file_system.cc
+set_source_files_properties(${SESHAT_SUPPORT}/storage/faulty_file_system.cc
   PROPERTIES COMPILE_OPTIONS -fno-rtti)
