@@ -376,9 +376,9 @@ std::string EncodeForgetNode(NodeId node) {
   return SerializeCommand(command);
 }
 
-std::string EncodeRaiseFeatureLevel(FeatureLevel level) {
+std::string EncodeRaiseFeatureLevel(FeatureLevel level, bool is_forced) {
   v1::SystemCommand command;
-  command.mutable_raise()->set_level(level.value());
+  (is_forced ? command.mutable_forced_raise() : command.mutable_raise())->set_level(level.value());
   return SerializeCommand(command);
 }
 
@@ -455,6 +455,9 @@ Result<SystemCommand> DecodeSystemCommand(std::string_view bytes) {
   if (command.has_shards()) return ToShardChange(command.shards());
   if (command.has_settings()) return ToSettingsChange(command.settings());
   if (command.has_raise()) return RaiseFeatureLevelCommand{FeatureLevel(command.raise().level())};
+  if (command.has_forced_raise()) {
+    return RaiseFeatureLevelCommand{FeatureLevel(command.forced_raise().level()), true};
+  }
   if (command.has_add()) return AddNodeCommand{FromProto(command.add().node())};
   if (command.has_remove()) return RemoveNodeCommand{NodeId(command.remove().node_id())};
   if (command.has_forget()) return ForgetNodeCommand{NodeId(command.forget().node_id())};

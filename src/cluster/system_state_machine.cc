@@ -25,16 +25,28 @@ Reply Bootstrap(const BootstrapClusterCommand& command, ClusterState& state) {
   return Reply::Ok();
 }
 
-Reply RaiseFeatureLevel(FeatureLevel level, ClusterState& state) {
-  if (state.SupportedLevel() < level) {
+Reply RaiseFeatureLevel(const RaiseFeatureLevelCommand& command, ClusterState& state) {
+  if (!command.is_forced && state.SupportedLevel() < command.level) {
     return Reply::Error("ERR a member does not support feature level " +
-                        std::to_string(level.value()));
+                        std::to_string(command.level.value()));
   }
-  state.feature_level = std::max(state.feature_level, level);
+  state.feature_level = std::max(state.feature_level, command.level);
   return Reply::Ok();
 }
 
 }  // namespace
+
+// A member that never arrived cannot be registered if it is leaving, or if another member has its
+// address. Its removal needs shard 1, which opens only after the raise, so the raise is forced.
+std::string EncodeOldLevelStep(ClusterState state) {
+  for (ClusterMember member : state.members) {
+    if (member.feature_level_max >= kFeatureLevelLiveMin) continue;
+    member.feature_level_max = kFeatureLevelLiveMin;
+    if (!RegisterMember(member, state).IsError()) return EncodeRegisterNode(member);
+  }
+  const bool is_forced = state.SupportedLevel() < kFeatureLevelLiveMin;
+  return EncodeRaiseFeatureLevel(kFeatureLevelLiveMin, is_forced);
+}
 
 Reply RefusalReply(SystemRefusal::Kind kind, std::string_view reason) {
   return Reply::Error(std::string(kRefusalPrefixes[kind]).append(reason));
@@ -133,7 +145,7 @@ Result<Reply> SystemStateMachine::ApplyCommand(std::string_view bytes) {
     return ApplySettingsChange(*change, state_);
   }
   if (const auto* raise = std::get_if<RaiseFeatureLevelCommand>(&*command)) {
-    return RaiseFeatureLevel(raise->level, state_);
+    return RaiseFeatureLevel(*raise, state_);
   }
   return RegisterMember(std::get<RegisterNodeCommand>(*command).member, state_);
 }

@@ -84,6 +84,73 @@ TEST_F(SystemStateMachineTest, TheFirstBootstrapFoundsTheClusterAndLaterOnesChan
   EXPECT_EQ(source_.Get()->members.front().id, NodeId(1));
 }
 
+// Nodes 1 and 2 have registered at level 3. Node 3 is a learner that an operator has added.
+class OldLevelTest : public SystemStateMachineTest {
+ protected:
+  OldLevelTest() {
+    old_.feature_level = kFeatureLevelBounded;
+    for (ClusterMember& member : old_.members) {
+      member.store_id = std::string(16, 's');
+      member.feature_level_max = kFeatureLevelBounded;
+    }
+    old_.members.emplace_back().id = NodeId(3);
+    old_.shards.front().learners = {NodeId(3)};
+  }
+
+  // Applies the leader's steps, and returns whether the last one was a forced raise.
+  bool RiseIsForced() {
+    EXPECT_EQ(Apply(EncodeBootstrapCluster(old_)), "OK");
+    std::string step;
+    for (std::size_t i = 0; i <= old_.members.size() && !source_.Get()->IsBootstrapped(); ++i) {
+      step = EncodeOldLevelStep(*source_.GetAtAnyLevel());
+      EXPECT_EQ(Apply(step), "OK");
+    }
+    EXPECT_EQ(source_.GetAtAnyLevel()->feature_level, kFeatureLevelLiveMin);
+    EXPECT_EQ(source_.GetAtAnyLevel()->shards, old_.shards);
+    const SystemCommand last = DecodeSystemCommand(step).value();
+    return std::get<RaiseFeatureLevelCommand>(last).is_forced;
+  }
+
+  ClusterState old_ = Founding();
+};
+
+TEST_F(OldLevelTest, RisesWithAMemberThatNeverArrived) {
+  EXPECT_FALSE(RiseIsForced());
+}
+
+TEST_F(OldLevelTest, RisesWithALeavingMember) {
+  old_.members[1].is_leaving = true;
+
+  EXPECT_FALSE(RiseIsForced());
+}
+
+TEST_F(OldLevelTest, RisesWithALeavingMemberThatNeverArrived) {
+  old_.members[2].is_leaving = true;
+
+  EXPECT_TRUE(RiseIsForced());
+  EXPECT_EQ(source_.GetAtAnyLevel()->members[2], old_.members[2]);
+}
+
+TEST_F(OldLevelTest, RisesWithALeavingFounderThatNeverRegistered) {
+  old_.members[1].store_id.clear();
+  old_.members[1].is_leaving = true;
+
+  EXPECT_TRUE(RiseIsForced());
+}
+
+TEST_F(OldLevelTest, RisesWhenAnotherMemberHasTheAddressOfOneThatNeverArrived) {
+  old_.members[2].internal_address = old_.members[0].internal_address;
+
+  EXPECT_TRUE(RiseIsForced());
+}
+
+TEST_F(OldLevelTest, AnOrdinaryRaiseIsRefusedWhileAMemberLacksTheLevel) {
+  Apply(EncodeBootstrapCluster(old_));
+
+  EXPECT_EQ(Apply(EncodeRaiseFeatureLevel(kFeatureLevelLiveMin)),
+            "ERR a member does not support feature level 4");
+}
+
 TEST_F(SystemStateMachineTest, ANodeReportsItselfAndListenersHearOfIt) {
   Apply(EncodeBootstrapCluster(Founding()));
   std::uint64_t heard = 0;

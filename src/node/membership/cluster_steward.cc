@@ -465,12 +465,7 @@ void ClusterSteward::RaiseOldLevel(const ClusterState& state) {
                    "this release",
                    state.feature_level.value())});
   if (!ports_.groups->registry().Find(kSystemGroup)->view().is_leader) return;
-  for (ClusterMember member : state.members) {
-    if (member.feature_level_max >= kFeatureLevelLiveMin) continue;
-    member.feature_level_max = kFeatureLevelLiveMin;
-    return Propose("raise the feature level", EncodeRegisterNode(member));
-  }
-  Propose("raise the feature level", EncodeRaiseFeatureLevel(kFeatureLevelLiveMin));
+  Propose("raise the feature level", EncodeOldLevelStep(state));
 }
 
 void ClusterSteward::RaiseLevelIfSupported(const ClusterState& state) {

@@ -54,6 +54,7 @@ struct ForgetNodeCommand {
 };
 struct RaiseFeatureLevelCommand {
   FeatureLevel level;
+  bool is_forced = false;
 };
 using SystemCommand =
     std::variant<BootstrapClusterCommand, RegisterNodeCommand, StateReport, AddNodeCommand,

@@ -51,9 +51,11 @@ std::string EncodePlaceReplicas(const ReplicaPlacement& placement);
 // A leaving member is in no group any more, and no member from now on; its id is never used again.
 std::string EncodeForgetNode(NodeId node);
 
-// Refused unless every member has reported `level`. Pre: all of them support kFeatureLevelBounded;
-// an older release stops at this command.
-std::string EncodeRaiseFeatureLevel(FeatureLevel level);
+// Refused unless every member has reported `level`, or it `is_forced`. Pre: all members support
+// kFeatureLevelBounded; an older release stops at this command, and 1.0.0 stops at a forced one.
+std::string EncodeRaiseFeatureLevel(FeatureLevel level, bool is_forced = false);
+// The next command that brings an older cluster to kFeatureLevelLiveMin. `state` accepts it.
+std::string EncodeOldLevelStep(ClusterState state);
 
 // A replica's digest of its state at a marked entry. Changes no row: see StateReports.
 std::string EncodeReportState(const StateReport& report);
