@@ -233,22 +233,6 @@ void TakeSettings(const v1::ReplicatedSettings& settings, ClusterState& state) {
   state.settings = ParametersFromProto(settings.parameters());
 }
 
-constexpr std::uint32_t kJoinVersion = 1;
-
-template <typename Message>
-Result<Message> ParseJoinMessage(std::string_view what, std::string_view bytes) {
-  Message message;
-  if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
-      message.version() == 0) {
-    return MakeError(ErrorCode::kCorruption, std::string(what) + ": does not decode");
-  }
-  if (message.version() > kJoinVersion) {
-    return MakeError(ErrorCode::kFailedPrecondition,
-                     std::string(what) + ": of a newer version of Seshat");
-  }
-  return message;
-}
-
 }  // namespace
 
 v1::NodeInfo ToProto(const ClusterMember& member) {
@@ -474,19 +458,20 @@ Result<SystemCommand> DecodeSystemCommand(std::string_view bytes) {
 
 std::string EncodeJoinRequest(const ClusterMember& node) {
   v1::JoinRequest request;
-  request.set_version(kJoinVersion);
+  request.set_version(kVersion);
   *request.mutable_node() = ToProto(node);
   return request.SerializeAsString();
 }
 
 Result<ClusterMember> DecodeJoinRequest(std::string_view bytes) {
-  SESHAT_TRY_ASSIGN(const auto request, ParseJoinMessage<v1::JoinRequest>("join request", bytes));
+  v1::JoinRequest request;
+  SESHAT_TRY(Parse("join request", bytes, request));
   return FromProto(request.node());
 }
 
 std::string EncodeJoinReply(const JoinReply& reply) {
   v1::JoinReply message;
-  message.set_version(kJoinVersion);
+  message.set_version(kVersion);
   message.set_refusal(reply.refusal);
   message.set_permanent(reply.is_permanent);
   message.set_cluster_id(reply.cluster_id);
@@ -495,7 +480,8 @@ std::string EncodeJoinReply(const JoinReply& reply) {
 }
 
 Result<JoinReply> DecodeJoinReply(std::string_view bytes) {
-  SESHAT_TRY_ASSIGN(const auto message, ParseJoinMessage<v1::JoinReply>("join reply", bytes));
+  v1::JoinReply message;
+  SESHAT_TRY(Parse("join reply", bytes, message));
   JoinReply reply{.refusal = message.refusal(),
                   .is_permanent = message.permanent(),
                   .cluster_id = message.cluster_id(),
