@@ -10,6 +10,7 @@
 #include <variant>
 #include <vector>
 
+#include "connection/admission.h"
 #include "connection/client_connection.h"
 #include "credential_sync.h"
 #include "handlers/node_commands.h"
@@ -281,7 +282,8 @@ std::unique_ptr<RequestHandler> Service::Accept(const PeerAddress& peer, ReplySi
   // Whether protected mode applies depends on the users.
   if (options.protected_mode && !peer.is_loopback && !options.default_user_recovery &&
       !HasLoadedUsers()) {
-    refusal = NotApplied(kUsersNotLoaded).text;
+    refusal = node_->env.Cluster()->IsBootstrapped() ? NotApplied(kUsersNotLoaded).text
+                                                     : NoStateReply(node_->env).text;
     return nullptr;
   }
   const bool has_password = !node_->clients.users.default_user()->rules()->needs_no_password();

@@ -154,4 +154,9 @@ bool Authenticate(Session& session, std::string_view command, std::string_view u
   return true;
 }
 
+Reply NoStateReply(const Environment& env) {
+  if (!env.ports.cluster->GetAtAnyLevel()->IsBootstrapped()) return NotFoundedYet();
+  return Reply::Error("LOADING Redis is loading the dataset in memory; not applied");
+}
+
 }  // namespace seshat

@@ -27,4 +27,8 @@ bool IsPaused(const Session& session, const CommandSpec& spec, Arguments argumen
 bool Authenticate(Session& session, std::string_view command, std::string_view user,
                   std::string_view password);
 
+// The error for a command that needs the cluster's state while this node cannot use it. It is
+// LOADING while the feature level of old data is raised, because clients retry that error.
+Reply NoStateReply(const Environment& env);
+
 }  // namespace seshat

@@ -198,7 +198,7 @@ bool Dispatcher::TakeAsync(const CommandSpec& spec, Arguments arguments) {
     if (auto reply = spec.node.answer_locally(session_, arguments))
       return Answer(&spec, *std::move(reply));
   }
-  if (table_->shards().empty()) return Answer(&spec, NotFoundedYet());
+  if (table_->shards().empty()) return Answer(&spec, NoStateReply(env_));
   auto* const async = BeginStage<AsyncStage>();
   async->Add(session_, spec, arguments);
   if (IsPublish(spec)) messages_ = async;
@@ -297,7 +297,7 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
   role.is_tracked = transaction.runs_scripts && session_.TracksReads();
   if (auto denial = DenialInAtomic(multi, transaction)) return end(*std::move(denial));
   const auto route = RouteOf(transaction, *table_, env_.commands);
-  if (!route) return end(route.error());
+  if (!route) return end(NoStateReply(env_));
   if (transaction.only_reads && (writes_ == nullptr || is_long)) {
     const std::array<std::string_view, 2> arguments{spec.full_name, transaction.encoded};
     if (!ReadFrom(*route, spec, arguments, is_long)) return false;
@@ -320,7 +320,7 @@ bool Dispatcher::TakeExec(const CommandSpec& spec) {
 
 bool Dispatcher::TakeWrite(const CommandSpec& spec, Arguments arguments, PipelineRole role) {
   const std::expected<const ShardRoute*, Reply> route = table_->Find(spec, arguments);
-  if (!route) return Refuse(&spec, route.error());
+  if (!route) return Refuse(&spec, NoStateReply(env_));
   if (env_.stopping) return Refuse(&spec, NotApplied("this node is stopping"));
   role.never_blocks = NeverBlocks(spec, arguments);
   const bool may_wait = Has(spec.flags, CommandFlag::kBlocking) && !role.never_blocks;
@@ -402,7 +402,7 @@ bool Dispatcher::TakeRead(const CommandSpec& spec, Arguments arguments) {
   if (IsSureToBlock(spec, arguments)) return TakeWrite(spec, arguments);  // waiting needs the log
   if (env_.stopping) return Answer(&spec, Unreadable("this node is stopping"));
   const std::expected<const ShardRoute*, Reply> route = table_->Find(spec, arguments);
-  if (!route) return Answer(&spec, route.error());
+  if (!route) return Answer(&spec, NoStateReply(env_));
   if (Has(spec.flags, CommandFlag::kAlone) && !NeverBlocks(spec, arguments))
     last_ = QueuedCommand{&spec, OwnedArguments(arguments)};
   return ReadFrom(*route, spec, arguments, is_long);

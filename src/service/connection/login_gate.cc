@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
-#include <cstddef>
 #include <string_view>
 #include <utility>
 
+#include "connection/admission.h"
 #include "seshat/base/ascii_case.h"
 #include "seshat/resp/outcome_replies.h"
 
@@ -158,7 +158,7 @@ LoginGate::Verdict LoginGate::Wait() {
 
 Reply LoginGate::Refusal() const {
   const Subsystems& node = *session_.node;
-  if (!node.env.Cluster()->IsBootstrapped()) return NotFoundedYet();
+  if (!node.env.Cluster()->IsBootstrapped()) return NoStateReply(node.env);
   if (session_.user->IsOutdated()) {
     return NotApplied("the user has changed, and this node's disk is too slow to follow");
   }

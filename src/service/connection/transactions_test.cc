@@ -372,5 +372,27 @@ TEST(TransactionsTest, TransactionsOfOnePipelineAreProposedTogether) {
   EXPECT_EQ(node.group->batches, 1u);
 }
 
+TEST(OldDataTest, ClientsGetLoadingWhileItsLevelIsRaised) {
+  ServiceOptions options;
+  options.leaderless_wait = Duration::zero();
+  options.protected_mode = true;
+  TestNode node(options, /*has_replica=*/false);
+  ClusterState old = *node.cluster.Get();
+  old.feature_level = kFeatureLevelBounded;
+  // A TestNode starts with a state, and Publish replaces it only by one at a live level.
+  ClusterState none;
+  none.feature_level = kFeatureLevelLiveMin;
+  node.cluster.Publish(none);
+  TestClient client(node);
+  EXPECT_THAT(client.Run({"GET", "k"}), StartsWith("-CLUSTERDOWN "));
+
+  node.cluster.Publish(old);
+
+  EXPECT_THAT(client.Run({"GET", "k"}), StartsWith("-LOADING "));
+  EXPECT_THAT(client.Run({"SET", "k", "v"}), StartsWith("-LOADING "));
+  const TestClient remote(node, {"10.0.0.9:50000", "10.0.0.1:6379", false});
+  EXPECT_THAT(remote.refusal, StartsWith("LOADING "));
+}
+
 }  // namespace
 }  // namespace seshat
