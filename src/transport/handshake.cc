@@ -108,8 +108,8 @@ Status CheckIdentity(const LocalEnd& local, const PeerHello& peer, bool is_join)
   }
   if (!mine.cluster_id.empty() && !theirs.cluster_id.empty()) {
     if (mine.cluster_id == theirs.cluster_id) return {};
-    return Refuse(fmt::format("node {} belongs to another cluster than node {}",
-                              peer.node_id.value(), local.node_id.value()));
+    return Refuse(fmt::format("node {} {} than node {}", peer.node_id.value(), kOtherClusterWords,
+                              local.node_id.value()));
   }
   if (is_join || mine.bootstrap_hash == theirs.bootstrap_hash) return {};
   return Refuse(
@@ -237,6 +237,12 @@ void FillRefusal(const Error& why, v1::Refusal& refusal) {
 Error ErrorOf(const v1::Refusal& refusal) {
   return Error(refusal.permanent() ? ErrorCode::kPermissionDenied : ErrorCode::kUnavailable,
                "refused by the peer: " + refusal.reason().substr(0, kReasonBytesMax));
+}
+
+PeerRefusal RefusalKindOf(const v1::Refusal& refusal) {
+  if (refusal.reason().contains(kWipedDiskWords)) return PeerRefusal::kWipedDisk;
+  if (refusal.reason().contains(kOtherClusterWords)) return PeerRefusal::kOtherCluster;
+  return refusal.reason().contains(kRemovedWords) ? PeerRefusal::kRemoved : PeerRefusal::kOther;
 }
 
 }  // namespace seshat

@@ -75,5 +75,6 @@ PeerHello DescribePeer(const v1::Challenge& challenge);
 // A refusal on the wire, and back.
 void FillRefusal(const Error& why, v1::Refusal& refusal);
 Error ErrorOf(const v1::Refusal& refusal);
+PeerRefusal RefusalKindOf(const v1::Refusal& refusal);
 
 }  // namespace seshat

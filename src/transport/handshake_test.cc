@@ -221,5 +221,19 @@ TEST(HandshakeTest, ARefusalCrossesTheWireAsTextWithItsPermanence) {
   EXPECT_EQ(ErrorOf(refusal).code(), ErrorCode::kPermissionDenied);
 }
 
+// Released versions send these words, and look for them in what we send.
+TEST(HandshakeTest, TheRefusalsOfReleasesAreDecoded) {
+  const auto kind_of = [](const std::string& reason) {
+    v1::Refusal refusal;
+    refusal.set_reason(reason);
+    return RefusalKindOf(refusal);
+  };
+
+  EXPECT_EQ(kind_of("node 2 is known with another store id: its disk"), PeerRefusal::kWipedDisk);
+  EXPECT_EQ(kind_of("node 2 was removed from this cluster: what its disk"), PeerRefusal::kRemoved);
+  EXPECT_EQ(kind_of("node 2 belongs to another cluster than node 1"), PeerRefusal::kOtherCluster);
+  EXPECT_EQ(kind_of("node 2 is not a member of this cluster"), PeerRefusal::kOther);
+}
+
 }  // namespace
 }  // namespace seshat

@@ -87,6 +87,7 @@ TEST_F(JoinCallTest, ANodeOfAnotherClusterIsRefused) {
 
   EXPECT_EQ(why.code(), ErrorCode::kPermissionDenied);
   EXPECT_THAT(why.message(), HasSubstr("belongs to another cluster"));
+  EXPECT_EQ(joiner.transport->JoinRefusal(), PeerRefusal::kOtherCluster);
 }
 
 TEST_F(JoinCallTest, ANodeWithTheIdOfTheOneItAsksIsRefused) {

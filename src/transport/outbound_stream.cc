@@ -226,6 +226,7 @@ void OutboundStream::OnReadEnd(const Error& why) {
 
 Status OutboundStream::HandleMessage(v1::PeerMessage& message) {
   if (message.has_refusal()) {
+    refusal_ = RefusalKindOf(message.refusal());
     return std::unexpected(ErrorOf(message.refusal()));
   }
   if (phase_ == Phase::kAwaitChallenge && message.has_challenge()) {

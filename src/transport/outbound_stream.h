@@ -2,6 +2,7 @@
 // a stream that carries calls, the replies.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -56,6 +57,7 @@ class OutboundStream final : public PeerConnectionHandler,
   SegmentCounts CountSegments();
   // As PeerConnection::WasEstablished.
   bool WasEstablished() const { return connection_->WasEstablished(); }
+  PeerRefusal refusal() const { return refusal_; }
 
   // Drops, and counts, what cannot be queued.
   void Send(std::string bytes);
@@ -107,6 +109,7 @@ class OutboundStream final : public PeerConnectionHandler,
   const StreamKind kind_;
   const StreamMetrics metrics_;
   const std::shared_ptr<PeerConnection> connection_;
+  std::atomic<PeerRefusal> refusal_{PeerRefusal::kOther};
 
   // Owned by the transport's thread.
   Phase phase_ = Phase::kAwaitChallenge;

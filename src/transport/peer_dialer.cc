@@ -46,6 +46,7 @@ void PeerDialer::SetAddress(std::string address) {
   if (active_ && active_->relay == kNoNode) Drop(active_, PathChanged());
   Drop(direct_, PathChanged());
   last_error_ = "not dialled yet";
+  refusal_ = PeerRefusal::kOther;
   direct_failures_ = 0;
   is_refused_ = false;
   DialDirect();
@@ -156,6 +157,7 @@ std::vector<LinkEvent> PeerDialer::Activate(LinkSlot& candidate) {
   const bool was_connected = active_ != nullptr;
   if (std::exchange(has_lost_link_, false)) reconnected_at_ = context_->clock.Now();
   active_.swap(candidate);
+  refusal_ = PeerRefusal::kOther;
   // The other candidate goes too: the peer accepts no return to streams that it admitted earlier.
   Drop(direct_, PathChanged());
   Drop(relayed_, PathChanged());
@@ -322,6 +324,7 @@ void PeerDialer::OnStreamEnd(OutboundStream& stream, const Error& why) {
       next_relay_at_ = now + Backoff(relay_failures_++, is_permanent);
     }
     if (slot != &relayed_) last_error_ = detail;
+    if (slot != &relayed_ && !active_) refusal_ = stream.refusal();
     Drop(*slot, why);
   }
   context_->Report(was_active ? LinkEvent::Kind::kDisconnected : LinkEvent::Kind::kDialFailed,
@@ -353,22 +356,17 @@ std::shared_ptr<JoinCall> JoinCall::Make(const std::shared_ptr<TransportContext>
   return call;
 }
 
+std::shared_ptr<OutboundStream> JoinCall::Stream() {
+  MutexLock lock(mutex_);
+  return stream_;
+}
+
 void JoinCall::Start(const std::string& address) {
-  std::shared_ptr<OutboundStream> stream;
-  {
-    MutexLock lock(mutex_);
-    stream = stream_;
-  }
-  stream->Start(address);
+  Stream()->Start(address);
 }
 
 void JoinCall::Cancel(const Error& why) {
-  std::shared_ptr<OutboundStream> stream;
-  {
-    MutexLock lock(mutex_);
-    stream = stream_;
-  }
-  if (stream) stream->Cancel(why);
+  if (const auto stream = Stream()) stream->Cancel(why);
 }
 
 void JoinCall::Refuse(const Error& why) {
@@ -401,7 +399,8 @@ void JoinCall::OnStreamOpen(OutboundStream& stream) {
   }
 }
 
-void JoinCall::OnStreamEnd(OutboundStream& /*stream*/, const Error& why) {
+void JoinCall::OnStreamEnd(OutboundStream& stream, const Error& why) {
+  refusal_ = stream.refusal();
   Refuse(why);
 }
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -43,6 +44,7 @@ class PeerDialer final : public OutboundStreamOwner,
   std::optional<PeerLink> DescribeLink() const;
   std::optional<Neighbor> AsNeighbor() const;
   std::string LastError() const;
+  PeerRefusal refusal() const { return refusal_; }
 
   void Send(StreamKind kind, std::string bytes);
   void Call(StreamKind kind, std::string request, MonotonicTime deadline,
@@ -90,6 +92,7 @@ class PeerDialer final : public OutboundStreamOwner,
   const std::array<StreamMetrics, kLinkStreams> metrics_;
   Gauge& connected_;
   Gauge& relay_id_;
+  std::atomic<PeerRefusal> refusal_{PeerRefusal::kOther};  // of `last_error_`
 
   mutable Mutex mutex_;
   std::string address_ SESHAT_GUARDED_BY(mutex_);
@@ -127,14 +130,18 @@ class JoinCall final : public OutboundStreamOwner, public std::enable_shared_fro
   void Cancel(const Error& why);
   // In place of Start: there will be no answer.
   void Refuse(const Error& why);
+  PeerRefusal refusal() const { return refusal_; }
 
   void OnStreamOpen(OutboundStream& stream) override;
   void OnStreamEnd(OutboundStream& stream, const Error& why) override;
 
  private:
   JoinCall(std::string request, OutboundStream::Done done);
+  // Null once the call has ended.
+  std::shared_ptr<OutboundStream> Stream();
 
   std::string request_;  // owned by the transport's thread once started
+  std::atomic<PeerRefusal> refusal_{PeerRefusal::kOther};
 
   Mutex mutex_;
   std::optional<OutboundStream::Done> done_ SESHAT_GUARDED_BY(mutex_);  // until the stream has it

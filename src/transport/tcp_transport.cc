@@ -213,6 +213,16 @@ std::string TcpTransport::LastError(NodeId peer) const {
   return dialer ? dialer->LastError() : std::string("not a peer of this node");
 }
 
+PeerRefusal TcpTransport::LastRefusal(NodeId peer) const {
+  const auto dialer = state_->Find(peer);
+  return dialer ? dialer->refusal() : PeerRefusal::kOther;
+}
+
+PeerRefusal TcpTransport::JoinRefusal() const {
+  MutexLock lock(state_->mutex);
+  return state_->join ? state_->join->refusal() : PeerRefusal::kOther;
+}
+
 const std::string& TcpTransport::ListenAddress() const {
   return state_->acceptor.address();
 }

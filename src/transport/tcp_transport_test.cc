@@ -215,6 +215,19 @@ TEST_F(TcpTransportTest, TheDialersPolicyMayRefuseAStore) {
   EXPECT_EQ(b.handler.count(), 0u);
 }
 
+TEST_F(TcpTransportTest, APeersRefusalIsOfferedAsATypeUntilItIsLifted) {
+  b.policy.RefuseStore("store-1", Error(ErrorCode::kUnavailable, std::string(kRemovedWords)));
+  a.Start();
+  b.Start();
+
+  a.Dial(b);
+
+  EXPECT_TRUE(Eventually([&] { return a.transport->LastRefusal(b.id) == PeerRefusal::kRemoved; }));
+  b.policy.RefuseStore("", Error(ErrorCode::kUnavailable, ""));
+  ASSERT_TRUE(a.Reaches(b));
+  EXPECT_EQ(a.transport->LastRefusal(b.id), PeerRefusal::kOther);
+}
+
 TEST_F(TcpTransportTest, ARefusalThatIsLiftedLetsThePeerIn) {
   b.policy.RefuseStore("store-1", Error(ErrorCode::kUnavailable, "still loading"));
   a.Start();

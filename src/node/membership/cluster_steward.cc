@@ -294,7 +294,7 @@ Status ClusterSteward::CompareWithJoin() {
   const Result<std::optional<JoinReply>> reply = joining_->Round(OwnEntry());
   has_compared_ = !reply || *reply || !joining_->problem().empty();
   if (reply) return {};
-  if (ClassifyPeerRefusal(reply.error().message()) == PeerRefusal::kOtherCluster) {
+  if (ports_.transport->JoinRefusal() == PeerRefusal::kOtherCluster) {
     return std::unexpected(OtherCluster(config_, "join", joining_->problem()));
   }
   Log(LogLevel::kWarn, "node",
@@ -311,9 +311,10 @@ Result<bool> ClusterSteward::HasMetFounders() {
       founders_met_.insert(member.node);
       continue;
     }
+    const PeerRefusal refusal = ports_.transport->LastRefusal(member.node);
     const std::string why = ports_.transport->LastError(member.node);
     const std::string cluster_id = ports_.admission->ClusterIdOf(member.node);
-    if (!cluster_id.empty() && ClassifyPeerRefusal(why) == PeerRefusal::kWipedDisk) {
+    if (!cluster_id.empty() && refusal == PeerRefusal::kWipedDisk) {
       return MakeError(ErrorCode::kFailedPrecondition,
                        fmt::format("data_dir = \"{}\" is empty, but node {} at {} already belongs "
                                    "to cluster {} and knows this node with other data: {}",
@@ -361,7 +362,7 @@ Status ClusterSteward::AdoptClusterId(const std::string& cluster_id) {
 // the removal only from a handshake.
 Status ClusterSteward::CheckNotRemoved(const ClusterState& state) const {
   const auto says_removed = [this](const ClusterMember& member) {
-    return ClassifyPeerRefusal(ports_.transport->LastError(member.id)) == PeerRefusal::kRemoved;
+    return ports_.transport->LastRefusal(member.id) == PeerRefusal::kRemoved;
   };
   if (!replicas_->MayStopForRemoval() && !state.WasRemoved(config_.node_id) &&
       std::ranges::none_of(state.members, says_removed)) {

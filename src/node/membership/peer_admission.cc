@@ -16,26 +16,14 @@ std::unexpected<Error> RefusePeer(std::string message) {
 // A node that was away may find many new members, and any of them may lead.
 constexpr std::size_t kNewcomersMax = 1024;
 
-// Part of the peer protocol: released versions recognize a refusal by these words.
-constexpr std::string_view kWipedDisk = "is known with another store id";
-constexpr std::string_view kRemoved = "was removed from this cluster";
-constexpr std::string_view kOtherCluster = "belongs to another cluster";
-
-Error WipedDisk(NodeId node) {
-  return Error(ErrorCode::kPermissionDenied,
-               fmt::format("node {} {}: its disk was wiped or swapped, so it may have forgotten "
-                           "votes and writes; start it with the data directory it had, or replace "
-                           "it on purpose",
-                           node.value(), kWipedDisk));
+std::unexpected<Error> WipedDisk(NodeId node) {
+  return RefusePeer(
+      fmt::format("node {} {}: its disk was wiped or swapped, so it may have forgotten votes and "
+                  "writes; start it with the data directory it had, or replace it on purpose",
+                  node.value(), kWipedDiskWords));
 }
 
 }  // namespace
-
-PeerRefusal ClassifyPeerRefusal(std::string_view text) {
-  if (text.contains(kWipedDisk)) return PeerRefusal::kWipedDisk;
-  if (text.contains(kOtherCluster)) return PeerRefusal::kOtherCluster;
-  return text.contains(kRemoved) ? PeerRefusal::kRemoved : PeerRefusal::kOther;
-}
 
 PeerIdentity DescribeSelf(const NodeConfig& config, const NodeIdentity& identity) {
   return {.store_id = identity.store_id,
@@ -118,13 +106,13 @@ Status PeerAdmission::CheckMember(const PeerHello& peer, const ClusterState& sta
     return RefusePeer(
         fmt::format("node {} {}: what its disk holds may be given up, and it joins again "
                     "only with an empty data directory and a new id",
-                    peer.node_id.value(), kRemoved));
+                    peer.node_id.value(), kRemovedWords));
   }
   const ClusterMember* const member = state.FindMember(peer.node_id);
   if (member == nullptr) {
     SESHAT_TRY(CheckNewcomer(peer, state));
   } else if (!member->store_id.empty() && member->store_id != peer.identity.store_id) {
-    return std::unexpected(WipedDisk(peer.node_id));
+    return WipedDisk(peer.node_id);
   }
   if (peer.identity.feature_level_max < state.feature_level ||
       peer.identity.feature_level_min > state.feature_level) {
@@ -181,7 +169,7 @@ Status PeerAdmission::CheckStoreId(const PeerHello& peer) {
     const MutexLock lock(mutex_);
     recorded_store_ids_[peer.node_id] = recorded;
   }
-  if (recorded != peer.identity.store_id) return std::unexpected(WipedDisk(peer.node_id));
+  if (recorded != peer.identity.store_id) return WipedDisk(peer.node_id);
   return {};
 }
 

@@ -24,16 +24,6 @@
 
 namespace seshat {
 
-enum class PeerRefusal {
-  kOther,         // may pass; the refused node keeps dialing
-  kWipedDisk,     // the peer knows the node's id with another store id
-  kRemoved,       // the node was removed from the cluster
-  kOtherCluster,  // the two nodes belong to different clusters
-};
-
-// A handshake carries its refusal as text. `text` is or contains such a refusal.
-PeerRefusal ClassifyPeerRefusal(std::string_view text);
-
 // What this node says of itself to its peers.
 PeerIdentity DescribeSelf(const NodeConfig& config, const NodeIdentity& identity);
 

@@ -108,8 +108,8 @@ TEST_F(PeerAdmissionTest, ANodeThatWasRemovedIsToldSo) {
   state.removed = {NodeId(3)};
   cluster_.Publish(state);
 
-  EXPECT_EQ(ClassifyPeerRefusal(Refusal(Hello(3, "s3"))), PeerRefusal::kRemoved);
-  EXPECT_EQ(ClassifyPeerRefusal(Refusal(Hello(4, "s4"))), PeerRefusal::kOther);
+  EXPECT_THAT(Refusal(Hello(3, "s3")), HasSubstr(std::string(kRemovedWords)));
+  EXPECT_THAT(Refusal(Hello(4, "s4")), testing::Not(HasSubstr(std::string(kRemovedWords))));
 }
 
 TEST_F(PeerAdmissionTest, TheDiskIsAskedOncePerPeer) {
@@ -139,14 +139,14 @@ TEST_F(PeerAdmissionTest, AnotherStoreIdThanRememberedIsAWipedDisk) {
 
   const std::string refusal = Refusal(Hello(2, "wiped"));
 
-  EXPECT_EQ(ClassifyPeerRefusal(refusal), PeerRefusal::kWipedDisk) << refusal;
+  EXPECT_THAT(refusal, HasSubstr(std::string(kWipedDiskWords)));
   EXPECT_EQ(recorded_[NodeId(2)], "s2");
 }
 
 TEST_F(PeerAdmissionTest, AnotherStoreIdThanRegisteredIsAWipedDisk) {
   FoundCluster();
 
-  EXPECT_EQ(ClassifyPeerRefusal(Refusal(Hello(3, "wiped"))), PeerRefusal::kWipedDisk);
+  EXPECT_THAT(Refusal(Hello(3, "wiped")), HasSubstr(std::string(kWipedDiskWords)));
   EXPECT_TRUE(admission_.Admit(Hello(3, "s3")).has_value());
 }
 
@@ -186,16 +186,6 @@ TEST_F(PeerAdmissionTest, ADiskThatCannotRememberAdmitsNobody) {
                           });
 
   EXPECT_FALSE(admission.Admit(Hello(2, "s2")).has_value());
-}
-
-// The words of releases 9e89103 and e162202, which they also look for in what we send.
-TEST(PeerRefusalTest, TheTextsOfReleasesAreRecognized) {
-  EXPECT_EQ(ClassifyPeerRefusal("a:1: node 2 is known with another store id: its disk was wiped"),
-            PeerRefusal::kWipedDisk);
-  EXPECT_EQ(ClassifyPeerRefusal("a:1: node 2 was removed from this cluster: what its disk holds"),
-            PeerRefusal::kRemoved);
-  EXPECT_EQ(ClassifyPeerRefusal("a:1: node 2 is not a member of this cluster"),
-            PeerRefusal::kOther);
 }
 
 }  // namespace

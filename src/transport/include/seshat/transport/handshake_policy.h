@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
@@ -24,6 +25,19 @@ struct PeerHello {
   NodeId node_id;
   PeerIdentity identity;
 };
+
+// Why a peer refused this node's handshake.
+enum class PeerRefusal {
+  kOther,         // another reason, or no refusal
+  kWipedDisk,     // the peer knows the node's id with another store id
+  kRemoved,       // the node was removed from the cluster
+  kOtherCluster,  // the two nodes belong to different clusters
+};
+
+// Part of the peer protocol: a refusal travels as text, and all releases recognize these words.
+inline constexpr std::string_view kWipedDiskWords = "is known with another store id";
+inline constexpr std::string_view kRemovedWords = "was removed from this cluster";
+inline constexpr std::string_view kOtherClusterWords = "belongs to another cluster";
 
 // Membership's word in a handshake, on both ends: asked after the transport has checked protocol
 // versions, node ids, cluster id or bootstrap hash, and the proof of the cluster secret.

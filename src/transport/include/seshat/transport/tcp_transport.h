@@ -58,6 +58,8 @@ class TcpTransport final : public Transport {
   NodeId RelayOf(NodeId peer) const { return LinkTo(peer).value_or(PeerLink()).relay; }
   // Why `peer` is not connected, for people; empty while it is.
   std::string LastError(NodeId peer) const;
+  // The same for code, if `peer` refused this node.
+  PeerRefusal LastRefusal(NodeId peer) const;
   // host:port with the port that was bound.
   const std::string& ListenAddress() const;
 
@@ -72,6 +74,8 @@ class TcpTransport final : public Transport {
   // operator acts.
   void AskToJoin(const std::string& address, std::string request, MonotonicTime deadline,
                  UniqueFunction<void(Result<std::string>)> done);
+  // Why the handshake of the last AskToJoin was refused. It is known before `done` is called.
+  PeerRefusal JoinRefusal() const;
 
   void Send(NodeId to, Channel channel, std::string payload) override;
   // After Stop, `done` runs on the caller's thread with kUnavailable.
