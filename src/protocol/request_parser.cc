@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <cstring>
 #include <optional>
+#include <utility>
 
 namespace seshat {
 namespace {
@@ -88,13 +89,6 @@ bool EndsArgument(char c) {
   return c == ' ' || c == '\t' || c == '\n' || c == '\r';
 }
 
-std::optional<unsigned> HexDigit(char c) {
-  if (c >= '0' && c <= '9') return static_cast<unsigned>(c - '0');
-  if (c >= 'a' && c <= 'f') return static_cast<unsigned>(c - 'a' + 10);
-  if (c >= 'A' && c <= 'F') return static_cast<unsigned>(c - 'A' + 10);
-  return std::nullopt;
-}
-
 char Unescape(char c) {
   switch (c) {
     case 'n':
@@ -126,10 +120,10 @@ bool ReadDoubleQuoted(std::string_view line, std::size_t& at, std::string& out) 
       continue;
     }
     if (line[at + 1] == 'x' && at + 3 < line.size()) {
-      const auto high = HexDigit(line[at + 2]);
-      const auto low = HexDigit(line[at + 3]);
-      if (high && low) {
-        out.push_back(static_cast<char>(*high * 16 + *low));
+      const char* const digits = line.data() + at + 2;
+      unsigned char byte = 0;
+      if (std::from_chars(digits, digits + 2, byte, 16).ptr == digits + 2) {
+        out.push_back(static_cast<char>(byte));
         at += 4;
         continue;
       }
@@ -200,29 +194,26 @@ std::span<const Arguments> RequestBatch::requests() {
 
 ParseProgress RequestParser::Parse(std::string_view buffer, const RequestLimits& limits,
                                    std::size_t requests_max, RequestBatch& batch) {
-  ParseProgress progress;
-  missing_ = 0;
+  progress_ = {};
   const std::size_t size_max = batch.size() + requests_max;
-  while (progress.consumed < buffer.size() && batch.size() < size_max) {
-    const std::string_view request = buffer.substr(progress.consumed);
+  while (progress_.consumed < buffer.size() && batch.size() < size_max) {
+    const std::string_view request = buffer.substr(progress_.consumed);
     const bool is_inline = request[0] != '*';
     const std::size_t arguments_before = batch.arguments_.size();
     const Step step =
         is_inline ? ParseInline(request, limits, batch) : ParseMultibulk(request, limits, batch);
-    if (step == Step::kError) progress.error = error_;
     if (step != Step::kDone) break;
     const Arguments arguments = Arguments(batch.arguments_).subspan(arguments_before);
     if (!arguments.empty() && IsHttp(arguments, is_inline)) {
       batch.arguments_.resize(arguments_before);
       batch.ends_.pop_back();
-      progress.is_http = true;
+      progress_.is_http = true;
       break;
     }
-    progress.consumed += position_;
+    progress_.consumed += position_;
     StartNext();
   }
-  progress.missing = missing_;
-  return progress;
+  return std::move(progress_);
 }
 
 RequestParser::Step RequestParser::ParseMultibulk(std::string_view request,
@@ -250,7 +241,7 @@ RequestParser::Step RequestParser::ParseMultibulk(std::string_view request,
     }
   }
   if (position_ > request.size()) {
-    missing_ = position_ - request.size();
+    progress_.missing = position_ - request.size();
     return Step::kNeedMore;
   }
   // A count of zero or less is a request of nothing: skipped.
@@ -287,6 +278,7 @@ RequestParser::Step RequestParser::TakeLength(std::string_view line, const Reque
   // The two bytes after an argument are taken to be its CRLF and not looked at, as in Redis.
   position_ += bytes + 2;
   if (position_ <= limits.request_bytes_max) return Step::kDone;
+  progress_.is_too_large = !limits.unauthenticated;
   return Fail("request exceeds the limit of " + std::to_string(limits.request_bytes_max) +
               (limits.unauthenticated ? " bytes" : " bytes (limits.request_bytes_max)"));
 }
@@ -327,8 +319,7 @@ RequestParser::Line RequestParser::FindLine(std::string_view request, char termi
 }
 
 RequestParser::Step RequestParser::Fail(std::string_view what) {
-  error_ = "ERR Protocol error: ";
-  error_ += what;
+  progress_.error = std::string("ERR Protocol error: ").append(what);
   return Step::kError;
 }
 

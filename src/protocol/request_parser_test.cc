@@ -184,5 +184,19 @@ TEST(RequestParserTest, TheLargestArgumentPasses) {
   EXPECT_EQ(batch.requests()[0][2].size(), 16u * 1024 * 1024);
 }
 
+TEST(ParseProgressTest, OnlyTheConfiguredLimitMakesARequestTooLarge) {
+  const auto is_too_large = [](std::string_view request, bool unauthenticated) {
+    RequestBatch batch;
+    const RequestLimits limits{.request_bytes_max = 32, .unauthenticated = unauthenticated};
+    const ParseProgress progress = RequestParser().Parse(request, limits, 1, batch);
+    EXPECT_NE(progress.error, "");
+    return progress.is_too_large;
+  };
+
+  EXPECT_TRUE(is_too_large("*1\r\n$100\r\n", false));
+  EXPECT_FALSE(is_too_large("*1\r\n$100\r\n", true));
+  EXPECT_FALSE(is_too_large("*1\r\n$x\r\n", false));
+}
+
 }  // namespace
 }  // namespace seshat

@@ -512,7 +512,7 @@ void TcpSession::HandleInput() {
       context_.metrics.protocol_errors.Increment();
       malformed_ = true;
       has_unparsed_ = false;
-      if (progress.error.ends_with("(limits.request_bytes_max)")) ReportCutOff(progress.error);
+      if (progress.is_too_large) ReportCutOff(progress.error);
       handler_->OnProtocolError(progress.error);
       return;
     }

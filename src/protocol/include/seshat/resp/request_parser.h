@@ -53,6 +53,7 @@ struct ParseProgress {
   // Empty, or the whole reply line: "ERR Protocol error: invalid bulk length". The connection is
   // then to be closed and the parser not to be called again.
   std::string error;
+  bool is_too_large = false;  // the error is that an authenticated client exceeds request_bytes_max
   // Next comes an HTTP request, not one of ours. The connection is then to be closed and the parser
   // not to be called again.
   bool is_http = false;
@@ -90,8 +91,7 @@ class RequestParser {
   std::size_t line_end_ = 0;  // set by FindLine: where the terminator stands
   std::size_t argument_count_ = 0;
   std::vector<Piece> pieces_;  // the arguments whose length is known
-  std::size_t missing_ = 0;
-  std::string error_;
+  ParseProgress progress_;     // of the current call to Parse
 };
 
 // Splits an inline command, without its line end, by Redis's quoting rules. Appends its arguments
