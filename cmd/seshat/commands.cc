@@ -10,15 +10,11 @@
 #include "seshat/base/setting_text.h"
 
 namespace seshat {
-namespace {
 
-// "seshat node add"
 std::string FullName(const CLI::App& command) {
   const CLI::App* const parent = command.get_parent();
   return parent == nullptr ? command.get_name() : FullName(*parent) + " " + command.get_name();
 }
-
-}  // namespace
 
 CommandFailure::CommandFailure(int exit_status, std::string text)
     : status(exit_status), message(std::move(text)) {}

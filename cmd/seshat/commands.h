@@ -52,6 +52,9 @@ struct CommandFailure {
 using CommandResult = std::expected<int, CommandFailure>;
 std::unexpected<CommandFailure> Fail(int exit_status, std::string message);
 
+// "seshat node add"
+std::string FullName(const CLI::App& command);
+
 // Runs `action` if `command` is chosen, once the whole command line is parsed. A failure is printed
 // after the command's name. The exit status reaches main as a CLI::RuntimeError.
 void SetAction(CLI::App& command, std::function<CommandResult()> action);

@@ -26,17 +26,23 @@ std::string VersionText() {
       kFeatureLevelMax.value());
 }
 
-// CLI11 reports a misspelled subcommand as a missing one, and names no alternative.
-bool ExplainMissingSubcommand(const CLI::App& app) {
+// CLI11 reports a misspelled subcommand as a missing one, and names no alternative to it or to the
+// option --admin of older releases. Returns false if CLI11's own message is enough.
+bool ExplainUsageError(const CLI::App& app) {
   const CLI::App* command = &app;
-  std::string path = app.get_name();
-  while (!command->get_subcommands().empty()) {
-    command = command->get_subcommands().front();
-    path += " " + command->get_name();
+  while (!command->get_subcommands().empty()) command = command->get_subcommands().front();
+  const std::string path = FullName(*command);
+  const std::vector<std::string> unknown = command->remaining();
+  const auto is_admin = [](const std::string& word) {
+    return word == "--admin" || word.starts_with("--admin=");
+  };
+  if (command->get_option_no_throw("--addr") != nullptr && std::ranges::any_of(unknown, is_admin)) {
+    fmt::print(stderr, "{}: --admin was removed. Use --addr with the node's internal address.\n",
+               path);
+    return true;
   }
   if (command->get_require_subcommand_min() == 0) return false;
 
-  const std::vector<std::string> unknown = command->remaining();
   if (unknown.empty() || unknown.front().starts_with('-')) {
     fmt::print(stderr, "{}: a subcommand is required\n", path);
   } else {
@@ -73,7 +79,7 @@ int Main(std::vector<std::string> arguments) {
   } catch (const CLI::RuntimeError& finished) {
     return finished.get_exit_code();
   } catch (const CLI::ParseError& error) {
-    if (error.get_exit_code() != 0 && ExplainMissingSubcommand(app)) return kExitUsage;
+    if (error.get_exit_code() != 0 && ExplainUsageError(app)) return kExitUsage;
     return app.exit(error) == 0 ? 0 : kExitUsage;
   } catch (const std::system_error& error) {  // fmt::print throws it if a write fails
     std::fprintf(stderr, "seshat: %s\n", error.what());

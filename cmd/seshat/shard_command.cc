@@ -171,9 +171,14 @@ void AddShardCommands(CLI::App& app) {
       return run(asked, *flags, as_json);
     });
   };
+  const auto check_slots = [](const std::string& text) {
+    const Result<SlotSet> slots = ParseSlots(text);
+    return slots || text.empty() ? std::string() : slots.error().message();
+  };
 
   CLI::App& split = add_change("split", "Move slots of a shard to a new shard");
-  AddOption(split, "--slots", flags->slots, "SLOTS", "such as 0-99,120; default: the upper half");
+  AddOption(split, "--slots", flags->slots, "SLOTS", "such as 0-99,120; default: the upper half")
+      ->check(check_slots);
   set_action(split, RunShardSplit);
 
   CLI::App& move = add_change("move", "Move a replica to another node, or slots to another shard");
@@ -181,7 +186,9 @@ void AddShardCommands(CLI::App& app) {
   AddOption(move, "--to", flags->to, "N", "the node that receives the replica")
       ->check(IdOf("node"))
       ->needs("--from");
-  AddOption(move, "--slots", flags->slots, "SLOTS", "such as 0-99,120")->excludes("--from");
+  AddOption(move, "--slots", flags->slots, "SLOTS", "such as 0-99,120")
+      ->check(check_slots)
+      ->excludes("--from");
   AddOption(move, "--to-shard", flags->to_shard, "N", "the shard that receives the slots")
       ->check(IdOf("shard"))
       ->needs("--slots");

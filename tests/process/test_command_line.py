@@ -175,6 +175,23 @@ def test_status_of_nothing_says_so():
     assert str(port) in result.stdout + result.stderr
 
 
+@pytest.mark.parametrize("arguments", [
+    "status --admin {}", "status --admin={}", "node remove --admin {} 4", "shard list --admin {}"])
+def test_the_removed_admin_option_names_its_replacement(arguments):
+    result = seshat(*arguments.format(f"127.0.0.1:{free_ports(1)[0]}").split())
+    assert result.returncode == 2
+    assert "Use --addr with the node's internal address" in result.stderr
+
+
+@pytest.mark.parametrize("command", ["split 2", "move 2 --to-shard 1"])
+@pytest.mark.parametrize("slots", ["9-1", "1,", "16384", "x"])
+def test_malformed_slots_are_a_usage_error(command, slots):
+    result = seshat("shard", *command.split(), "--slots", slots,
+                    "--addr", f"127.0.0.1:{free_ports(1)[0]}")
+    assert result.returncode == 2
+    assert "allowed: 0 to 16383" in result.stderr
+
+
 def test_serve_without_configuration_is_a_cluster_of_one(tmp_path):
     """In a network namespace of its own, so that the default ports are free."""
     if os.geteuid() != 0 or subprocess.run(["unshare", "-n", "true"]).returncode != 0:

@@ -81,8 +81,6 @@ def test_shards_split_move_and_merge_by_hand(tmp_path):
 
         for arguments, words in [
                 ("split 9", "there is no shard 9"),
-                ("split 2 --slots 9-1", "allowed: 0 to 16383"),
-                ("split 2 --slots 1,", "allowed: 0 to 16383"),
                 ("split 2 --slots 500", "which has 0-99,8192-16383"),
                 ("merge 2 2", "another shard"),
                 ("move 1 --from 1 --to 2", "on every node"),
