@@ -4,8 +4,10 @@
 #include <charconv>
 #include <cstdint>
 #include <cstring>
-#include <optional>
 #include <utility>
+
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/integer_text.h"
 
 namespace seshat {
 namespace {
@@ -16,18 +18,6 @@ constexpr std::size_t kUnauthenticatedBulkBytesMax = 16 * 1024;
 constexpr std::size_t kPiecesKept = 256;
 constexpr std::size_t kBatchArgumentsKept = 64 * 1024;
 constexpr std::size_t kCommonLineBytesMax = 8;
-
-// An integer as Redis's string2ll takes it: no leading zeros, no plus, no "-0", nothing after.
-std::optional<std::int64_t> ParseStrictInteger(std::string_view text) {
-  if (text == "0") return 0;
-  const std::string_view digits = text.starts_with('-') ? text.substr(1) : text;
-  if (digits.empty() || digits[0] < '1' || digits[0] > '9') return std::nullopt;
-  std::int64_t value = 0;
-  const char* const end = text.data() + text.size();
-  const auto [rest, code] = std::from_chars(text.data(), end, value);
-  if (code != std::errc() || rest != end) return std::nullopt;
-  return value;
-}
 
 // Reads a complete line of `type` and a positive number of a few digits, and moves `at` behind it.
 // 0: there is something else.
@@ -67,16 +57,12 @@ std::size_t TakeCommonRequest(std::string_view request, const RequestLimits& lim
   return at;
 }
 
-bool IsNamed(Arguments request, std::string_view lower_case) {
-  const auto to_lower = [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; };
-  return std::ranges::equal(request[0], lower_case, {}, to_lower);
-}
-
 // Any page in a browser can have a POST sent to this port, with commands in its body. Before the
 // body there is always a line "Host: ...", and its first line could be a command itself where the
 // page may choose the method: "SET /key HTTP/1.1".
 bool IsHttp(Arguments request, bool is_inline) {
-  if (IsNamed(request, "post") || IsNamed(request, "host:")) return true;
+  const std::string_view name = request[0];
+  if (EqualsIgnoringCase(name, "post") || EqualsIgnoringCase(name, "host:")) return true;
   return is_inline && request.size() == 3 && request[1].starts_with('/') &&
          request[2].starts_with("HTTP/");
 }
@@ -90,20 +76,10 @@ bool EndsArgument(char c) {
 }
 
 char Unescape(char c) {
-  switch (c) {
-    case 'n':
-      return '\n';
-    case 'r':
-      return '\r';
-    case 't':
-      return '\t';
-    case 'b':
-      return '\b';
-    case 'a':
-      return '\a';
-    default:
-      return c;
-  }
+  constexpr std::string_view kLetters = "nrtba";
+  constexpr std::string_view kControls = "\n\r\t\b\a";
+  const std::size_t index = kLetters.find(c);
+  return index == std::string_view::npos ? c : kControls[index];
 }
 
 // Reads a "..." whose opening quote is before `at`; leaves `at` after the closing one.
@@ -254,7 +230,7 @@ RequestParser::Step RequestParser::ParseMultibulk(std::string_view request,
 }
 
 RequestParser::Step RequestParser::TakeCount(std::string_view line, const RequestLimits& limits) {
-  const std::int64_t count = ParseStrictInteger(line.substr(1)).value_or(INT64_MAX);
+  const std::int64_t count = ParseInteger(line.substr(1)).value_or(INT64_MAX);
   argument_count_ = static_cast<std::size_t>(std::max<std::int64_t>(count, 0));
   if (argument_count_ > limits.arguments_max) return Fail("invalid multibulk length");
   if (limits.unauthenticated && argument_count_ > kUnauthenticatedArgumentsMax) {
@@ -269,7 +245,7 @@ RequestParser::Step RequestParser::TakeLength(std::string_view line, const Reque
     return Fail(std::string("expected '$', got '") + shown + "'");
   }
   // A negative length is above every limit.
-  const auto bytes = static_cast<std::size_t>(ParseStrictInteger(line.substr(1)).value_or(-1));
+  const auto bytes = static_cast<std::size_t>(ParseInteger(line.substr(1)).value_or(-1));
   if (bytes > limits.bulk_bytes_max) return Fail("invalid bulk length");
   if (limits.unauthenticated && bytes > kUnauthenticatedBulkBytesMax) {
     return Fail("unauthenticated bulk length");
