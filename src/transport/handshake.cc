@@ -33,10 +33,7 @@ std::string Transcript(std::string_view label, const v1::Hello& hello,
   v1::Challenge said = challenge;
   if (!with_accept_proof) said.clear_proof();
   std::string transcript(label);
-  for (const google::protobuf::Message* message :
-       {static_cast<const google::protobuf::Message*>(&hello),
-        static_cast<const google::protobuf::Message*>(&said)}) {
-    const std::string bytes = message->SerializeAsString();
+  for (const std::string& bytes : {hello.SerializeAsString(), said.SerializeAsString()}) {
     AppendBigEndian64(transcript, bytes.size());
     transcript += bytes;
   }
@@ -202,26 +199,6 @@ Status CheckProof(const LocalEnd& local, const v1::Hello& hello, const v1::Chall
     return EqualInConstantTime(proof.proof(), ConnectProof(secret, hello, challenge));
   });
   return CheckSecret(local, NodeId(hello.node_id()), proof.proof(), is_proven);
-}
-
-PeerHello DescribePeer(const v1::Hello& hello) {
-  return {.node_id = NodeId(hello.node_id()),
-          .identity = {.store_id = hello.store_id(),
-                       .cluster_id = hello.cluster_id(),
-                       .bootstrap_hash = hello.bootstrap_hash(),
-                       .feature_level_min = FeatureLevel(hello.feature_level_min()),
-                       .feature_level_max = FeatureLevel(hello.feature_level_max()),
-                       .internal_address = hello.internal_address()}};
-}
-
-PeerHello DescribePeer(const v1::Challenge& challenge) {
-  return {.node_id = NodeId(challenge.node_id()),
-          .identity = {.store_id = challenge.store_id(),
-                       .cluster_id = challenge.cluster_id(),
-                       .bootstrap_hash = challenge.bootstrap_hash(),
-                       .feature_level_min = FeatureLevel(challenge.feature_level_min()),
-                       .feature_level_max = FeatureLevel(challenge.feature_level_max()),
-                       .internal_address = {}}};
 }
 
 void FillRefusal(const Error& why, v1::Refusal& refusal) {

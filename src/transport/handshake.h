@@ -11,6 +11,7 @@
 // docs/design.md#peer-connections.
 #pragma once
 
+#include <concepts>
 #include <cstdint>
 #include <string>
 
@@ -68,9 +69,19 @@ void FillProof(const LocalEnd& local, const v1::Hello& hello, const v1::Challeng
 Status CheckProof(const LocalEnd& local, const v1::Hello& hello, const v1::Challenge& challenge,
                   const v1::Proof& proof);
 
-// What the other end said of itself, for the policy.
-PeerHello DescribePeer(const v1::Hello& hello);
-PeerHello DescribePeer(const v1::Challenge& challenge);
+// What the other end said of itself in its Hello or Challenge, for the policy.
+template <typename Message>
+PeerHello DescribePeer(const Message& message) {
+  PeerIdentity identity{.store_id = message.store_id(),
+                        .cluster_id = message.cluster_id(),
+                        .bootstrap_hash = message.bootstrap_hash(),
+                        .feature_level_min = FeatureLevel(message.feature_level_min()),
+                        .feature_level_max = FeatureLevel(message.feature_level_max())};
+  if constexpr (std::same_as<Message, v1::Hello>) {
+    identity.internal_address = message.internal_address();
+  }
+  return {.node_id = NodeId(message.node_id()), .identity = identity};
+}
 
 // A refusal on the wire, and back.
 void FillRefusal(const Error& why, v1::Refusal& refusal);
