@@ -72,15 +72,14 @@ std::optional<std::string_view> FindCommonSecret(const LocalEnd& local, const v1
 }
 
 Status CheckSecret(const LocalEnd& local, NodeId peer, const std::string& got, bool is_proven) {
+  const auto only_one_has = [](NodeId with, NodeId without) {
+    return Refuse(fmt::format("node {} has a cluster secret and node {} has none", with.value(),
+                              without.value()));
+  };
   if (local.secrets.current.empty()) {
-    if (got.empty()) return {};
-    return Refuse(fmt::format("node {} has a cluster secret and node {} has none", peer.value(),
-                              local.node_id.value()));
+    return got.empty() ? Status() : only_one_has(peer, local.node_id);
   }
-  if (got.empty()) {
-    return Refuse(fmt::format("node {} has a cluster secret and node {} has none",
-                              local.node_id.value(), peer.value()));
-  }
+  if (got.empty()) return only_one_has(local.node_id, peer);
   if (!is_proven) {
     return Refuse(fmt::format("nodes {} and {} have different cluster secrets",
                               local.node_id.value(), peer.value()));
