@@ -67,6 +67,61 @@ TEST_F(ShardsTest, RandomCommandsAnswerAsOnOneShardWhileSlotsMove) {
   }
 }
 
+// The node has not heard yet that shard 3, which had the key "a", was merged into shard 2.
+class OldShardMapTest : public ShardsTest {
+ protected:
+  void SetUp() override {
+    client_.Run({"SET", "a", "1"});
+    const ClusterState old_map = *node_.cluster.Get();
+    Change({.kind = ShardChange::Kind::kMoveSlots,
+            .shard = GroupId(3),
+            .to = GroupId(2),
+            .slots = old_map.shards[2].slots});
+    FinishMove();
+    Change({.kind = ShardChange::Kind::kRemove, .shard = GroupId(3)});
+    new_map_ = *node_.cluster.Get();
+    node_.cluster.Publish(old_map);
+  }
+  void LearnOfRemoval() {
+    node_.cluster.Publish(new_map_);
+    Pass(100);
+  }
+
+  ClusterState new_map_;
+};
+
+TEST_F(OldShardMapTest, WritesThatWaitForARemovedShardGoToItsSuccessor) {
+  groups_[2]->leader = kNoNode;
+  ASSERT_EQ(client_.Pipeline({{"INCR", "a"}, {"INCRBY", "a", "10"}}), "");
+
+  LearnOfRemoval();
+
+  EXPECT_EQ(client_.Received(), ":2\r\n:12\r\n");
+}
+
+TEST_F(OldShardMapTest, ReadsThatWaitForARemovedShardGoToItsSuccessor) {
+  groups_[2]->leader = kNoNode;
+  groups_[2]->has_lease = groups_[2]->grants_at_once = false;
+  ASSERT_EQ(client_.Pipeline({{"GET", "a"}, {"STRLEN", "a"}}), "");
+  groups_[2]->RefuseReads(Error(ErrorCode::kUnavailable, "no leader"));
+
+  LearnOfRemoval();
+
+  EXPECT_EQ(client_.Received(), "$1\r\n1\r\n:1\r\n");
+}
+
+TEST_F(OldShardMapTest, AWriteThatARemovedShardMayHaveAppliedIsNotRepeated) {
+  groups_[2]->applies_at_once = false;
+  ASSERT_EQ(client_.Run({"INCR", "a"}), "");
+  groups_[2]->leader = kNoNode;
+  groups_[2]->FailAll(/*outcome_known=*/false, kNoNode);
+
+  LearnOfRemoval();
+
+  EXPECT_EQ(client_.Received(), "-UNKNOWN outcome: shard 3 was removed\r\n");
+  EXPECT_EQ(client_.Run({"GET", "a"}), "$1\r\n1\r\n");
+}
+
 TEST_F(ShardsTest, ALargeValueIsRenamedAndMovedWithItsPages) {
   Words add = {"ZADD", "a"};
   for (int i = 0; i < 3000; ++i)

@@ -214,7 +214,11 @@ void LeaderClient::Retry() {
     table_ = newest;
     route_ = route;
   }
-  Attempt();
+  newest->state().HasEnded(route_->id) ? OnShardRemoved() : Attempt();
+}
+
+void LeaderClient::OnShardRemoved() {
+  GiveUp(Error(ErrorCode::kUnavailable, fmt::format("shard {} was removed", route_->id.value())));
 }
 
 }  // namespace seshat

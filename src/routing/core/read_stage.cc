@@ -163,6 +163,14 @@ std::string ReadStage::WhyNoLeader() const {
   return fmt::format("no replica of shard {} can serve reads", group().value());
 }
 
+void ReadStage::OnShardRemoved() {
+  for (const Open& open : std::span(open_).subspan(next_)) {
+    Settle(open.index, ReplyOf(TurnedAway::kElsewhere));
+    OnSettled(open);
+  }
+  Finish();
+}
+
 std::size_t ReadStage::ForwardedRoom() const {
   if (client() == nullptr || table().state().feature_level < kFeatureLevelKeptReplies) return 0;
   return std::max(client()->reply_room.bytes(), first_reply_bytes_);

@@ -529,6 +529,11 @@ void WriteStage::WaitForRoom(const Error& why) {
   Conclude();
 }
 
+void WriteStage::OnShardRemoved() {
+  // Only the removed shard knew whether an earlier attempt was applied.
+  may_be_applied_ ? LeaderClient::OnShardRemoved() : End(ReplyOf(TurnedAway::kElsewhere));
+}
+
 void WriteStage::OnUnclaimed() {
   const Stage::Answer& last = answers_.back();
   if (last.spec == nullptr || !Has(last.spec->flags, CommandFlag::kBlocking)) return;

@@ -9,6 +9,7 @@
 //   - A client's request waits in order while too much is in flight to the leader (PeerWindows).
 //   - A call to a silent node is given up as soon as another node is known to lead.
 //   - So is a wait for this node's replica, if its disk is slow or stalled.
+//   - A request whose shard was removed is routed again, unless it may have been applied.
 // A request may be sent again when its outcome is unknown, so it must be safe to repeat.
 #pragma once
 
@@ -60,6 +61,8 @@ class LeaderClient {
   virtual void OnDeadline() = 0;
   virtual std::string WhyNoLeader() const;
   virtual void OnReplicaChanged() {}
+  // The request was routed by an old shard map, and its shard has been removed.
+  virtual void OnShardRemoved();
 
   // In ServeHere, for a callback that this node's replica will call. If the request has been sent
   // elsewhere by then, the callback does nothing. It must run on the lane, and keep `this` alive.

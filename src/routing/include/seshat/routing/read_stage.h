@@ -103,6 +103,7 @@ class ReadStage final : public Stage, private LeaderClient {
   void OnDeadline() override;
   std::string WhyNoLeader() const override;
   void OnReplicaChanged() override { permit_.reset(); }
+  void OnShardRemoved() override;
 
   // For the replies of a forwarded request; 0: there is no limit.
   std::size_t ForwardedRoom() const;

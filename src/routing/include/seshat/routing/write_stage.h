@@ -88,6 +88,7 @@ class WriteStage final : public Stage, private LeaderClient {
   void OnForwarded(NodeId leader, ForwardReply reply) override;
   void WaitForRoom(const Error& why) override;
   void GiveUp(const Error& why) override { End(Refusal(why)); }
+  void OnShardRemoved() override;
   MonotonicTime deadline() const override { return deadline_; }
   void OnDeadline() override;
 
