@@ -132,6 +132,10 @@ void JobClients::Observe(Client& client) {
     return node->is_running() && node->cluster()->FindMember(node->id()) != nullptr &&
            node->cluster()->feature_level < kFeatureLevelKeptReplies;
   });
+  if (client.node->is_running()) {
+    const std::shared_ptr<const ClusterState> map = client.node->cluster();
+    for (const ShardPlacement& shard : map->shards) wait.shards.insert(shard.group);
+  }
   if (options_.reaches_quorum(*client.node, client.story.QueuesInUse())) return;
   if (!wait.first_outage) wait.first_outage = scheduler_.now();
   wait.last_outage = scheduler_.now();
@@ -141,8 +145,8 @@ JobExcuse JobClients::ExcuseOf(const Client& client) const {
   const Wait& wait = client.wait;
   if (wait.has_old_level) return JobExcuse::kOldLevel;
   if (!client.node->StillRuns(client.node_start)) return JobExcuse::kOutage;
-  // The node may hear of the removal late.
-  if (shard_removed_at_ >= wait.sent_at - std::chrono::seconds(1)) return JobExcuse::kOutage;
+  if (std::ranges::any_of(removed_shards_, [&](GroupId id) { return wait.shards.contains(id); }))
+    return JobExcuse::kOutage;
   const Duration leader_wait = client.node->leader_wait() * 99 / 100;  // its clock may be fast
   if (!wait.first_outage || scheduler_.now() - wait.sent_at < leader_wait) return JobExcuse::kNone;
   // The node waits 300 ms for a former leader, and needs a few round trips to find the next.

@@ -12,6 +12,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -47,7 +48,7 @@ class JobClients {
   bool IsAwaitingReplies() const;
   // The replies that a removed shard kept are gone. A real cluster removes an empty shard only
   // after every request has timed out, but a simulated one does so at once.
-  void OnShardRemoved() { shard_removed_at_ = scheduler_.now(); }
+  void OnShardRemoved(GroupId shard) { removed_shards_.insert(shard); }
   // Takes what is left in the queues, and fails if a job is lost. It runs the scheduler.
   // Pre: stopped, and the cluster has healed.
   void CountJobs(Duration patience);
@@ -61,6 +62,7 @@ class JobClients {
     std::optional<SimTime> first_outage = {};
     SimTime last_outage{0};
     bool has_old_level = false;
+    std::set<GroupId> shards = {};  // in its shard map at some time
   };
   struct Client {
     std::size_t number = 0;
@@ -96,7 +98,7 @@ class JobClients {
   JobQueues queues_;
   std::deque<Client> clients_;
   bool is_stopped_ = false;
-  SimTime shard_removed_at_ = SimTime::min();
+  std::set<GroupId> removed_shards_;
   std::size_t burst_commands_left_ = 0;
 };
 

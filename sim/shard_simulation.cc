@@ -253,7 +253,7 @@ class ShardSimulation final : public SimWorld {
     for (const ShardPlacement& shard : map_->shards) {
       if (!map->HasEnded(shard.group)) continue;
       checks_.at(shard.group).invariants.OnEnded();
-      jobs_->OnShardRemoved();
+      jobs_->OnShardRemoved(shard.group);
       ++report_.shards.removals;
     }
     for (const SlotMove& move : map->moves) AimAtPreload(move);
