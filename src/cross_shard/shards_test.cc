@@ -241,6 +241,15 @@ TEST_F(ShardsTest, AScriptCannotPretendThatItWasTurnedAway) {
   EXPECT_EQ(client_.Run({"GET", "b"}), "$1\r\n1\r\n");
 }
 
+// Another node would decode the error as it is encoded, which drops or replaces line breaks.
+TEST_F(ShardsTest, AScriptCannotPretendSoWithLineBreaks) {
+  for (const char* const error :
+       {"TRYAGAIN a slot is locked; not applied\r\n", "TRYAGAIN a slot\nis locked; not applied"}) {
+    EXPECT_EQ(client_.Run({"EVAL", "return {err = ARGV[1]}", "0", error}),
+              "-ERR TRYAGAIN a slot is locked; not applied\r\n");
+  }
+}
+
 TEST_F(ShardsTest, ATransactionThatIsTurnedAwayChangesNoLibrary) {
   client_.Run(
       {"FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() return 7 end)"});

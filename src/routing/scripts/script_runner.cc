@@ -414,7 +414,9 @@ Reply ScriptRunner::RunClientCommand(const DataCommand& command, std::string_vie
   database_ = command.database;
   is_read_only_ = Has((*spec)->flags, CommandFlag::kReadOnly);
   Reply reply = (this->*(*spec)->node.before_log)(command.arguments);
-  if (reply.turned_away) reply = Reply::Error("ERR " + reply.text);  // or it would be sent again
+  // A node would send the script again if its error, once encoded, looked like a rejection.
+  if (reply.IsError() && ErrorQuoting(reply.text).turned_away)
+    reply = Reply::Error("ERR " + reply.text);
   NoteStop(reply);
   return reply;
 }
