@@ -133,6 +133,37 @@ TEST_F(AccessTest, ANodeServesNobodyUntilItHasTheUsers) {
   EXPECT_THAT(early.Received(), StartsWith("-NOAUTH"));
 }
 
+// Sends commands that a starting node refuses, and then a SET once the node is ready.
+std::string SetAfterRefusalOf(const std::vector<TestClient::Command>& commands) {
+  ServiceOptions options;
+  options.leaderless_wait = Duration::zero();
+  TestNode node(options, /*has_replica=*/false);
+  TestClient early(node);
+  for (const TestClient::Command& command : commands) {
+    EXPECT_THAT(early.Run(command), StartsWith("-CLUSTERDOWN"));
+  }
+  node.AddReplica();
+  node.loop.Advance(std::chrono::seconds(1));
+  const std::string reply = early.Run({"SET", "k", "v"});
+  EXPECT_EQ(early.closed, reply != "+OK\r\n");
+  return reply;
+}
+
+TEST_F(AccessTest, ACommandDoesNotRunWithoutARefusedOneThatItReliesOn) {
+  const std::string refusal =
+      "-CLUSTERDOWN it relies on a command that was refused; not applied\r\n";
+  EXPECT_EQ(SetAfterRefusalOf({{"MULTI"}, {"INCR", "n"}}), refusal);
+  EXPECT_EQ(SetAfterRefusalOf({{"WATCH", "k"}}), refusal);
+  EXPECT_EQ(SetAfterRefusalOf({{"CLIENT", "IDEMPOTENCY", "1", "1"}}), refusal);
+  EXPECT_EQ(SetAfterRefusalOf({{"SELECT", "1"}, {"MULTI"}, {"EXEC"}}), refusal);
+}
+
+TEST_F(AccessTest, AConnectionStaysUsableAfterAWholeTransactionWasRefused) {
+  EXPECT_EQ(SetAfterRefusalOf({{"GET", "k"}, {"CLIENT", "IDEMPOTENCY", "BEGIN"}}), "+OK\r\n");
+  EXPECT_EQ(SetAfterRefusalOf({{"WATCH", "k"}, {"MULTI"}, {"INCR", "n"}, {"EXEC"}}), "+OK\r\n");
+  EXPECT_EQ(SetAfterRefusalOf({{"CLIENT", "IDEMPOTENCY", "1", "1"}, {"INCR", "n"}}), "+OK\r\n");
+}
+
 TEST_F(AccessTest, OnlyAnEditedFileOrARestoreChangesTheClusterPassword) {
   ReportFile("2", "first");
   ReportFile("3", "first");

@@ -31,6 +31,17 @@ bool ShouldAwaitMore(const Environment& env, std::span<const Arguments> requests
   return std::ranges::any_of(requests.first(kInspectedRequests), may_write);
 }
 
+// The refused command that later ones rely on, now that `spec` has been refused after `prefix`.
+const CommandSpec* PrefixAfter(const CommandSpec* prefix, const CommandSpec& spec, Arguments args) {
+  constexpr std::string_view kNumber = "client|idempotency";  // with an id, for one command
+  if (prefix != nullptr && prefix->full_name != kNumber)
+    return spec.node.ends_multi && !prefix->node.selects_database ? nullptr : prefix;
+  const bool is_prefix = spec.node.selects_database || spec.node.watches_keys ||
+                         spec.full_name == "multi" ||
+                         (spec.full_name == kNumber && args.size() == 4);
+  return is_prefix ? &spec : nullptr;
+}
+
 bool IsScriptCall(const CommandSpec* spec) {
   return spec != nullptr && Has(spec->flags, CommandFlag::kRunsScripts);
 }
@@ -189,8 +200,15 @@ bool ClientConnection::Take(Arguments arguments, std::span<const Arguments> late
   if (login == LoginGate::Verdict::kWait) return false;
   if (login == LoginGate::Verdict::kRefuse) {
     if (session_.multi.is_open()) session_.EndTransaction();  // only EXEC is refused in one
-    return dispatcher_.Refuse(&spec, login_.Refusal());
+    if (!dispatcher_.Refuse(&spec, login_.Refusal())) return false;
+    refused_prefix_ = PrefixAfter(refused_prefix_, spec, arguments);
+    return true;
   }
+  if (refused_prefix_ != nullptr && refused_prefix_ != &spec) {
+    closing_ = dispatcher_.Refuse(&spec, NotApplied("it relies on a command that was refused"));
+    return closing_;
+  }
+  refused_prefix_ = nullptr;
   if (auto refusal = RefusalOf(session_, spec, arguments))
     return dispatcher_.Refuse(&spec, *std::move(refusal));
   const RoutingTable& table = dispatcher_.table();

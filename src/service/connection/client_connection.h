@@ -89,6 +89,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   Dispatcher dispatcher_{session_, lane_, replies_, *this};
   BlockedCommand blocked_;
   BatchDelay delay_;
+  const CommandSpec* refused_prefix_ = nullptr;  // such as MULTI, if `login_` has refused it
 
   std::deque<OwnedArguments> backlog_;
   std::size_t backlog_bytes_ = 0;
