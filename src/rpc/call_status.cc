@@ -17,6 +17,7 @@ struct CodeOf {
 constexpr CodeOf kCodes[] = {
     {"UNKNOWN", grpc::StatusCode::UNKNOWN},
     {"CLUSTERDOWN", grpc::StatusCode::UNAVAILABLE},
+    {"LOADING", grpc::StatusCode::UNAVAILABLE},
     {"TRYAGAIN", grpc::StatusCode::UNAVAILABLE},
     {"BUSY", grpc::StatusCode::UNAVAILABLE},
     {"MISCONF", grpc::StatusCode::RESOURCE_EXHAUSTED},

@@ -5,6 +5,7 @@ import pathlib
 import re
 import tarfile
 
+import grpc
 import public_names
 import pytest
 import redis
@@ -79,8 +80,11 @@ def test_a_minority_with_old_data_serves_nothing_and_says_why(tmp_path):
         node = cluster.node(1).start()
 
         wait_until(lambda: "waiting for a majority" in node.admin("/ready")[1], 20, "the reason")
-        with pytest.raises(redis.RedisError, match="not applied"):
+        with pytest.raises(redis.BusyLoadingError, match="not applied"):
             node.client().set("k", "v")
+        with grpc.insecure_channel(node.internal_address) as channel:
+            error = channel.unary_unary("/seshat.v1.KeyValue/Get").future(b"\x0a\x01k").exception()
+        assert error.code() == grpc.StatusCode.UNAVAILABLE
 
 
 @EACH_RELEASE

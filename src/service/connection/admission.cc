@@ -64,7 +64,7 @@ std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Argume
   if (const Environment& env = session.node->env; spec.DependsOnLevel()) {
     if (auto known = env.commands.Resolve(arguments, env.Cluster()->feature_level); !known) {
       multi.Break();
-      return std::move(known).error();
+      return env.Cluster()->IsBootstrapped() ? std::move(known).error() : NoStateReply(env);
     }
   }
   if (!Has(spec.flags, CommandFlag::kAllowBusy)) {

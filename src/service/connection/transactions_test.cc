@@ -394,5 +394,16 @@ TEST(OldDataTest, ClientsGetLoadingWhileItsLevelIsRaised) {
   EXPECT_THAT(remote.refusal, StartsWith("LOADING "));
 }
 
+TEST(OldDataTest, NewerCommandsAreNotUnknownWhileTheNodeHasNoState) {
+  ServiceOptions options;
+  options.default_user_recovery = true;
+  TestNode node(options, /*has_replica=*/false);
+  ClusterState none;
+  none.feature_level = kFeatureLevelLiveMin;
+  node.cluster.Publish(none);
+
+  EXPECT_THAT(TestClient(node).Run({"SESHAT.RAISEREVISIONS"}), StartsWith("-CLUSTERDOWN "));
+}
+
 }  // namespace
 }  // namespace seshat
