@@ -83,7 +83,8 @@ void PickElements(Transaction& txn, std::int64_t count, std::uint64_t size,
   if (count < 0) {
     const auto wanted = static_cast<std::uint64_t>(-count);
     // Elements may repeat, so the size of the collection does not bound the reply.
-    txn.CountReply(std::min(wanted, std::uint64_t{1} << 32) * sizeof(Reply), 0);
+    constexpr std::uint64_t kItemBytes = 80;  // replay depends on it, so it is not sizeof(Reply)
+    txn.CountReply(std::min(wanted, std::uint64_t{1} << 32) * kItemBytes, 0);
     for (std::uint64_t i = 0; i < wanted; ++i) {
       const std::uint64_t place = txn.random().Below(size);
       visit(place, place + 1);
