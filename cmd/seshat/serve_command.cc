@@ -82,7 +82,7 @@ class ReadinessReporter {
 
   void Update() {
     if (!notifier_.IsEnabled()) return;
-    const std::vector<std::string> reasons = node_.WhyNotReady();
+    const auto [reasons, is_catching_up] = node_.GetReadiness();
     const std::string status =
         reasons.empty() ? "ready" : fmt::format("not ready: {}", fmt::join(reasons, "; "));
     const bool is_new = std::exchange(status_, status) != status;
@@ -91,7 +91,7 @@ class ReadinessReporter {
       return;
     }
     const auto now = std::chrono::steady_clock::now();
-    if (std::ranges::any_of(reasons, IsCatchingUp)) waiting_since_ = now;
+    if (is_catching_up) waiting_since_ = now;
     has_started_ = reasons.empty() || now - waiting_since_ >= kStartWaitForPeers;
     if (has_started_) {
       notifier_.Ready(status);
@@ -108,9 +108,6 @@ class ReadinessReporter {
   }
 
  private:
-  // /ready gives this reason only for a group that has a leader and a quorum.
-  static bool IsCatchingUp(const std::string& reason) { return reason.contains("entries behind"); }
-
   const Node& node_;
   const ServiceNotifier& notifier_;
   std::chrono::steady_clock::time_point waiting_since_ = std::chrono::steady_clock::now();

@@ -3,7 +3,7 @@ seshat_layer(node
     membership/cluster_steward.cc membership/joining.cc membership/listener_options.cc
     membership/member_dialer.cc membership/peer_admission.cc membership/peer_dispatch.cc node.cc
   PUBLIC
-    seshat::runtime
+    seshat::admin seshat::runtime
   PRIVATE
     seshat::operations seshat::protocol fmt::fmt
   TESTS

@@ -112,7 +112,7 @@ class RunningNode final : public Node {
   ~RunningNode() override { Stop(); }
 
   Status Open();
-  std::vector<std::string> WhyNotReady() const override { return health_->GetReadiness().reasons; }
+  HealthAnswer GetReadiness() const override { return health_->GetReadiness(); }
   Status Reload(const NodeConfig& config) override;
   Auditor& auditor() override { return audit_; }
   void Stop() override;

@@ -265,6 +265,7 @@ HealthAnswer NodeHealth::GetReadiness() const {
     if (group.problem().empty() || !ServesClients(group, *ports_.cluster->Get(), config_.node_id))
       continue;
     answer.reasons.push_back(fmt::format("{}: {}", NameInReason(group), group.problem()));
+    answer.is_catching_up |= group.leader() != 0 && group.has_quorum();
   }
   return answer;
 }

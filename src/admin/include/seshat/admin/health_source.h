@@ -12,7 +12,8 @@ class StatusReport;
 
 // The answer to one health question: good exactly when there is no reason why not.
 struct HealthAnswer {
-  std::vector<std::string> reasons;
+  std::vector<std::string> reasons = {};
+  bool is_catching_up = false;  // one reason is a replica that is only behind its leader
 
   bool IsGood() const { return reasons.empty(); }
 };

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "seshat/admin/health_source.h"
 #include "seshat/base/error.h"
 #include "seshat/config/node_config.h"
 #include "seshat/ports/auditor.h"
@@ -37,8 +38,8 @@ class Node {
 
   virtual NodeAddresses addresses() const = 0;
 
-  // The reasons that /ready gives. Empty: the node serves.
-  virtual std::vector<std::string> WhyNotReady() const = 0;
+  // What /ready answers.
+  virtual HealthAnswer GetReadiness() const = 0;
 
   // Applies the settings of `config` that can change while the node runs: log.level, the table
   // [redis] and the certificates. Errors: kInvalidArgument, kIo; the node keeps running.
