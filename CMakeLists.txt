@@ -43,8 +43,8 @@ endforeach()
 if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # In a batch of files, g++'s default budget for inlining ends before the smallest functions.
   # Raising it costs compile time, so only the layers that every command passes get more.
-  foreach(layer protocol storage raft keyspace types commands apply replica clients routing
-                cross_shard service)
+  foreach(layer protocol storage storage_no_rtti raft keyspace types commands apply replica clients
+                routing cross_shard service)
     target_compile_options(seshat_${layer} PRIVATE --param=inline-unit-growth=150
                                                    --param=max-inline-insns-auto=30)
   endforeach()

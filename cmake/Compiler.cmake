@@ -12,6 +12,10 @@ elseif(CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16 AND NOT CMAKE_CROSSCOMPILING)
                       "${CMAKE_CXX_COMPILER_VERSION}. See docs/install.md.")
 endif()
 
+# gRPC's CMake files name some fifty libraries that Seshat does not call. Listing them in the program
+# makes the loader search them for every symbol, which adds a quarter to the time of a start.
+add_link_options(LINKER:--as-needed)
+
 # A GCC that was configured for a glibc before 2.30, as conda-forge's is, measures the timeouts of
 # condition variables and mutexes by the wall clock. Setting that clock back would stall a node.
 add_compile_definitions(_GLIBCXX_USE_PTHREAD_COND_CLOCKWAIT=1 _GLIBCXX_USE_PTHREAD_MUTEX_CLOCKLOCK=1
