@@ -103,22 +103,21 @@ if(SESHAT_TESTS)
   string(TIMESTAMP today "%Y%m%d" UTC)
   set(first_seed ${today}0000)
   math(EXPR last_seed "${first_seed} + ${SESHAT_SIM_SEEDS} - 1")
-  foreach(kind "3 safety" "5 liveness")
-    separate_arguments(kind)
-    list(GET kind 0 nodes)
-    list(GET kind 1 mode)
+  # These need only CPU time, which the process tests leave unused while they wait. So they start
+  # first, run one after another at the lowest priority, and have a job of scripts/test to themselves.
+  function(seshat_simulation nodes mode seconds last_seed)
     add_test(NAME sim.${nodes}_nodes_${mode}
-      COMMAND seshat-sim --seeds ${first_seed}..${last_seed} --nodes ${nodes} --mode ${mode} --jobs 2)
-    set_tests_properties(sim.${nodes}_nodes_${mode} PROPERTIES TIMEOUT 1200 COST 500 LABELS sim)
-  endforeach()
+      COMMAND nice -n 19 $<TARGET_FILE:seshat-sim> --seeds ${first_seed}..${last_seed}
+              --nodes ${nodes} --seconds ${seconds} --mode ${mode} --jobs 2)
+    set_tests_properties(sim.${nodes}_nodes_${mode} PROPERTIES
+      TIMEOUT 3600 COST 4000 RESOURCE_LOCK idle_cpu LABELS sim)
+  endfunction()
+  seshat_simulation(3 safety 20 ${last_seed})
+  seshat_simulation(5 liveness 20 ${last_seed})
   math(EXPR last_seed "${first_seed} + ${SESHAT_SIM_SEEDS} / 4")
-  add_test(NAME sim.4_nodes_shards
-    COMMAND seshat-sim --seeds ${first_seed}..${last_seed} --nodes 4 --seconds 8 --mode shards --jobs 2)
-  set_tests_properties(sim.4_nodes_shards PROPERTIES TIMEOUT 1200 COST 500 LABELS sim)
+  seshat_simulation(4 shards 8 ${last_seed})
   math(EXPR last_seed "${first_seed} + ${SESHAT_SIM_SEEDS} / 20")
-  add_test(NAME sim.4_nodes_archive
-    COMMAND seshat-sim --seeds ${first_seed}..${last_seed} --nodes 4 --seconds 8 --mode archive --jobs 2)
-  set_tests_properties(sim.4_nodes_archive PROPERTIES TIMEOUT 1200 LABELS sim)
+  seshat_simulation(4 archive 8 ${last_seed})
   # The target of a canceled split has a base, and ends during an outage of the store.
   add_test(NAME sim.canceled_split_leaves_no_gap
     COMMAND seshat-sim --seed 202612290010 --nodes 4 --seconds 8 --mode archive --ttl-clients 0

@@ -28,17 +28,20 @@ if(SESHAT_TESTS AND TARGET seshat)
     endif()
   endforeach()
   set_tests_properties(process.test_console PROPERTIES RESOURCE_LOCK "${address_locks}")
-  # Their clients must get the CPU within the timeout for eviction.
-  set_tests_properties(process.test_client_memory process.test_client_memory_shards
-    PROPERTIES PROCESSORS 3)
-  # Its nodes must copy an entry of 49 MiB within the default election timeout.
-  set_tests_properties(process.test_large_elements PROPERTIES PROCESSORS 3)
-  # They move gigabytes, each request of which must end within the request timeout.
-  set_tests_properties(process.test_job_delivery process.test_long_pipelines PROPERTIES PROCESSORS 3)
-  # One of its RENAMEs takes up to 9 s of CPU, and must end within the request timeout of 30 s.
-  set_tests_properties(process.test_across_shards PROPERTIES PROCESSORS 3)
-  # Its 55 paced clients and five nodes can fill two cores, and starve the tests beside them.
-  set_tests_properties(process.test_chaos PROPERTIES PROCESSORS 4)
+  # These need most of two cores, so only one other test runs beside them. They start before the
+  # other process tests, so that this one is a simulation, which yields to them.
+  set_tests_properties(
+    # Their clients must get the CPU within the timeout for eviction.
+    process.test_client_memory process.test_client_memory_shards
+    # Its nodes must copy an entry of 49 MiB within the default election timeout.
+    process.test_large_elements
+    # They move gigabytes, each request of which must end within the request timeout.
+    process.test_job_delivery process.test_long_pipelines
+    # One of its RENAMEs takes up to 9 s of CPU, and must end within the request timeout of 30 s.
+    process.test_across_shards
+    PROPERTIES PROCESSORS 4 COST 2000)
+  # Its 55 paced clients and five nodes would starve any test beside them but a simulation.
+  set_tests_properties(process.test_chaos PROPERTIES PROCESSORS 4 COST 3000)
 endif()
 
 if(SESHAT_TESTS)
