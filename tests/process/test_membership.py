@@ -291,6 +291,13 @@ def test_a_wiped_node_is_replaced_under_load(closed, tmp_path):
     wait_for_members(closed.nodes, [1, 2, 4])
     load.check_on(newcomer)
 
+    shutil.rmtree(wiped.directory)
+    wiped.log_path.unlink()
+    try:
+        refused(wiped.start(), "was removed from this cluster")
+    finally:
+        wiped.stop()
+
 
 def test_a_member_returns_after_all_that_it_knew_have_been_replaced(closed):
     """It can reach nobody: those that it has not heard of come to it."""

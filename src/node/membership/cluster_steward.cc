@@ -314,7 +314,8 @@ Result<bool> ClusterSteward::HasMetFounders() {
     const PeerRefusal refusal = ports_.transport->LastRefusal(member.node);
     const std::string why = ports_.transport->LastError(member.node);
     const std::string cluster_id = ports_.admission->ClusterIdOf(member.node);
-    if (!cluster_id.empty() && refusal == PeerRefusal::kWipedDisk) {
+    const bool is_final = refusal == PeerRefusal::kWipedDisk || refusal == PeerRefusal::kRemoved;
+    if (!cluster_id.empty() && is_final) {
       return MakeError(ErrorCode::kFailedPrecondition,
                        fmt::format("data_dir = \"{}\" is empty, but node {} at {} already belongs "
                                    "to cluster {} and knows this node with other data: {}",
