@@ -173,7 +173,7 @@ void AddShardCommands(CLI::App& app) {
   };
   const auto check_slots = [](const std::string& text) {
     const Result<SlotSet> slots = ParseSlots(text);
-    return slots || text.empty() ? std::string() : slots.error().message();
+    return slots ? std::string() : slots.error().message();
   };
 
   CLI::App& split = add_change("split", "Move slots of a shard to a new shard");

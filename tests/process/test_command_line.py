@@ -184,7 +184,7 @@ def test_the_removed_admin_option_names_its_replacement(arguments):
 
 
 @pytest.mark.parametrize("command", ["split 2", "move 2 --to-shard 1"])
-@pytest.mark.parametrize("slots", ["9-1", "1,", "16384", "x"])
+@pytest.mark.parametrize("slots", ["9-1", "1,", "16384", "x", ""])
 def test_malformed_slots_are_a_usage_error(command, slots):
     result = seshat("shard", *command.split(), "--slots", slots,
                     "--addr", f"127.0.0.1:{free_ports(1)[0]}")

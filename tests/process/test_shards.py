@@ -86,7 +86,6 @@ def test_shards_split_move_and_merge_by_hand(tmp_path):
                 ("move 1 --from 1 --to 2", "on every node"),
                 ("move 2 --from 2 --to 3", "is on nodes 2,3,4"),
                 ("move 2 --from 2 --to 9", "node 9 is not a member"),
-                ("move 2 --to-shard 1 --slots ''", "or --slots and --to-shard"),
                 ("move 2", "allowed: --from and --to")]:
             refused = first.ask("shard", *shlex.split(arguments))
             assert refused.returncode != 0 and words in refused.stderr, refused
