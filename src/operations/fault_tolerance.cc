@@ -73,7 +73,7 @@ v1::FaultTolerance FaultToleranceOf(const std::vector<VoterSet>& sets, const Zon
   v1::FaultTolerance tolerance;
   tolerance.set_replicas(replicas);
   if (sets.empty()) {
-    tolerance.set_summary("This node is not part of a cluster yet.");
+    tolerance.set_summary("This node has not loaded a cluster's state yet.");
     return tolerance;
   }
   const VoterSet& weakest = *std::ranges::min_element(sets, {}, &VoterSet::Margin);

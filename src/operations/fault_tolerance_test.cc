@@ -82,7 +82,7 @@ TEST(FaultToleranceTest, AJointConfigurationNeedsBothMajorities) {
 TEST(FaultToleranceTest, CountsNoMoreZonesThanThereAre) {
   EXPECT_EQ(Tolerance("a----", {{1, "12345"}}),
             "2 1 Survives the loss of any 2 nodes or any 1 zone.");
-  EXPECT_EQ(Tolerance("", {}), "0 0 This node is not part of a cluster yet.");
+  EXPECT_EQ(Tolerance("", {}), "0 0 This node has not loaded a cluster's state yet.");
 }
 
 }  // namespace

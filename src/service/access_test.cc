@@ -151,7 +151,7 @@ std::string SetAfterRefusalOf(const std::vector<TestClient::Command>& commands) 
 
 TEST_F(AccessTest, ACommandDoesNotRunWithoutARefusedOneThatItReliesOn) {
   const std::string refusal =
-      "-CLUSTERDOWN it relies on a command that was refused; not applied\r\n";
+      "-CLUSTERDOWN it relies on a refused command, so reconnect; not applied\r\n";
   EXPECT_EQ(SetAfterRefusalOf({{"MULTI"}, {"INCR", "n"}}), refusal);
   EXPECT_EQ(SetAfterRefusalOf({{"WATCH", "k"}}), refusal);
   EXPECT_EQ(SetAfterRefusalOf({{"CLIENT", "IDEMPOTENCY", "1", "1"}}), refusal);

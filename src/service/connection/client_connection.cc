@@ -205,7 +205,8 @@ bool ClientConnection::Take(Arguments arguments, std::span<const Arguments> late
     return true;
   }
   if (refused_prefix_ != nullptr && refused_prefix_ != &spec) {
-    closing_ = dispatcher_.Refuse(&spec, NotApplied("it relies on a command that was refused"));
+    closing_ =
+        dispatcher_.Refuse(&spec, NotApplied("it relies on a refused command, so reconnect"));
     return closing_;
   }
   refused_prefix_ = nullptr;
