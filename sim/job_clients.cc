@@ -136,7 +136,10 @@ void JobClients::Observe(Client& client) {
     const std::shared_ptr<const ClusterState> map = client.node->cluster();
     for (const ShardPlacement& shard : map->shards) wait.shards.insert(shard.group);
   }
-  if (options_.reaches_quorum(*client.node, client.story.QueuesInUse())) return;
+  wait.owners.erase(kSystemGroup);  // it is needed only during a change
+  wait.owners.insert_range(options_.groups_of(client.story.QueuesInUse()));
+  const auto is_reached = [&](GroupId id) { return options_.reaches_quorum(*client.node, id); };
+  if (std::ranges::all_of(wait.owners, is_reached)) return;
   if (!wait.first_outage) wait.first_outage = scheduler_.now();
   wait.last_outage = scheduler_.now();
 }

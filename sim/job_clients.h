@@ -29,8 +29,9 @@ struct JobClientOptions {
   Duration pause_max = std::chrono::milliseconds(100);  // between the pipelines of a client
   // Whether a client may begin something new now.
   std::function<bool()> may_write;
-  // Whether a node reaches a quorum of every group that a write of these keys needs.
-  std::function<bool(SimNode&, const std::vector<std::string>& keys)> reaches_quorum;
+  // The groups that a write of these keys needs now.
+  std::function<std::vector<GroupId>(const std::vector<std::string>& keys)> groups_of;
+  std::function<bool(SimNode&, GroupId)> reaches_quorum;
 };
 
 // Threads: owned by the simulation's thread. Lifetime: processes on the nodes must be down before
@@ -63,6 +64,8 @@ class JobClients {
     SimTime last_outage{0};
     bool has_old_level = false;
     std::set<GroupId> shards = {};  // in its shard map at some time
+    // Those that have had the queues. After a move, the former shard still has the kept replies.
+    std::set<GroupId> owners = {};
   };
   struct Client {
     std::size_t number = 0;

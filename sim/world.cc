@@ -167,10 +167,9 @@ JobClientOptions SimWorld::OptionsOfJobs() {
   jobs.spreads_keys = options_.HasShards();
   if (options_.mode == SimMode::kArchive) jobs.pause_max *= 4;
   jobs.may_write = [this] { return clients_->AllowsWrite(); };
-  jobs.reaches_quorum = [this](SimNode& node, const std::vector<std::string>& keys) {
-    return std::ranges::all_of(GroupsOf(keys), [&](GroupId group) {
-      return ReachesQuorum(node, group, checks_.at(group).memberships.present(), nodes_, network_);
-    });
+  jobs.groups_of = [this](const std::vector<std::string>& keys) { return GroupsOf(keys); };
+  jobs.reaches_quorum = [this](SimNode& node, GroupId group) {
+    return ReachesQuorum(node, group, checks_.at(group).memberships.present(), nodes_, network_);
   };
   return jobs;
 }
