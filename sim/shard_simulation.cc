@@ -405,6 +405,8 @@ class ShardSimulation final : public SimWorld {
                            member.is_leaving ? "leaving" : "joining");
       }
       SimNode* const node = nodes_[member.id.value() - 1];
+      if (!member.is_leaving && node->is_running() && !node->service().HasLoadedUsers())
+        return fmt::format("node {} has not loaded the users", member.id.value());
       for (const GroupId group : node->disk().Groups()) {
         const ShardPlacement* const shard = map_->FindShard(group);
         if (group == kSystemGroup || (shard != nullptr && shard->Names(node->id()))) continue;
