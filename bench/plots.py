@@ -193,12 +193,9 @@ def draw_scaling(found: dict[str, Any], path: pathlib.Path) -> None:
     """Throughput as nodes are added, each with the same CPU quota (scaling.py)."""
     use_svg()
     figure, plot = pyplot.subplots(figsize=(7, 4.5), layout="constrained")
-    counts = sorted({row["nodes"] for row in found["layouts"]})
-    rates = [max(row["commands a second"] for row in found["layouts"] if row["nodes"] == count)
-             for count in counts]
-    is_measured = all(row["has quota"] for row in found["layouts"])
-    plot.plot(counts, rates, marker="o", **STYLES["seshat"],
-              label="measured" if is_measured else "estimated from CPU time")
+    counts = [row["nodes"] for row in found["layouts"]]
+    rates = [row["requests a second"] for row in found["layouts"]]
+    plot.plot(counts, rates, marker="o", **STYLES["seshat"], label="measured")
     plot.plot(counts, [rates[0] * count / counts[0] for count in counts], ":", color="#6b7280",
               label="linear")
     plot.set(xticks=counts, xlabel=f"nodes, each with {found['cores']:.0%} of a core",
