@@ -4,6 +4,7 @@
 #pragma once
 
 #include <optional>
+#include <utility>
 
 #include "seshat/apply/executor.h"
 
@@ -16,8 +17,36 @@ void DecodeOrThrow(std::string_view bytes, DataCommand& command);
 // Pre: the table has the command, and its arguments fit.
 const CommandSpec& SpecOf(const DataCommand& command);
 
-// Why the shard turns the command away. Nothing: it may run.
-std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows);
+// Runs a command or transaction whole, or not at all if it exceeds a budget of `bytes_max`.
+template <typename Run>
+Reply RunWithinBudget(Keyspace& rows, std::uint64_t bytes_max, const ApplyOptions& options,
+                      const Run& run) {
+  if (bytes_max == 0) return run();
+  struct Scope {
+    ~Scope() {
+      rows.ReleaseSavepoint();
+      rows.SetBudget({});
+    }
+    Keyspace& rows;
+  };
+  rows.SetBudget(CommandBudget(bytes_max, options.on_large_command));
+  rows.SetSavepoint();
+  const Scope scope{rows};
+  try {
+    Reply reply = run();
+    rows.ChargeLastEdit();
+    return reply;
+  } catch (OverBudget& over) {
+    rows.RollBack();
+    rows.BeginCommand();  // it counts, like any other command that fails
+    return std::move(over.reply);
+  }
+}
+
+// Why the shard turns the command away. Nothing: it may run. A client that has been blocked on one
+// key since before it was parked takes effect before the parts that have yet to run.
+std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows,
+                                    bool is_blocked = false);
 // A blocking command of a client. Throws MustWait when it finds nothing.
 Reply RunBlockingCommand(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,
                          bool has_waited);

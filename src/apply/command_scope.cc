@@ -1,5 +1,6 @@
 #include "seshat/apply/command_scope.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "seshat/apply/data_command_table.h"
@@ -58,6 +59,37 @@ CommandScope ScopeOf(const DataCommand& command, const CommandTable& table) {
     }
   });
   return scope;
+}
+
+void TouchedKeys::Add(const CommandSpec& spec, Arguments arguments) {
+  if (spec.run == ReadTransaction) {
+    DataCommand transaction;
+    SESHAT_CHECK(DecodeDataCommand(arguments[1], transaction).has_value());
+    return Add(transaction, DataCommandTable());
+  }
+  for (const std::string_view key : KeysOf(spec, arguments)) keys_.push_back(MarkOf(key));
+  if (spec.data.slots != nullptr) whole_slots_.Add(spec.data.slots(arguments));
+}
+
+void TouchedKeys::Add(const DataCommand& command, const CommandTable& table) {
+  for (const WatchedKey& watched : command.watched) keys_.push_back(MarkOf(watched.key));
+  ForEachCommand(command, table, [&](const CommandSpec& spec, const DataCommand& one) {
+    Add(spec, one.arguments);
+  });
+}
+
+bool TouchedKeys::IsOne() const {
+  return whole_slots_.empty() &&
+         std::ranges::all_of(keys_, [&](KeyMark key) { return key == keys_.front(); });
+}
+
+bool TouchedKeys::Meet(const ParkedPart& part) const {
+  return part.Overlaps(whole_slots_) ||
+         std::ranges::any_of(keys_, [&](KeyMark key) { return part.Has(key); });
+}
+
+bool TouchedKeys::AreParkedIn(const SharedList<ParkedPart>& parts) const {
+  return std::ranges::any_of(parts, [&](const ParkedPart& part) { return Meet(part); });
 }
 
 }  // namespace seshat

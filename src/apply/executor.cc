@@ -154,32 +154,6 @@ class ReadMemory final : public std::pmr::memory_resource {
   std::size_t used_ = 0;
 };
 
-// Runs a command or transaction whole, or not at all if it exceeds a budget of `bytes_max`.
-template <typename Run>
-Reply RunWithinBudget(Keyspace& rows, std::uint64_t bytes_max, const ApplyOptions& options,
-                      const Run& run) {
-  if (bytes_max == 0) return run();
-  struct Scope {
-    ~Scope() {
-      rows.ReleaseSavepoint();
-      rows.SetBudget({});
-    }
-    Keyspace& rows;
-  };
-  rows.SetBudget(CommandBudget(bytes_max, options.on_large_command));
-  rows.SetSavepoint();
-  const Scope scope{rows};
-  try {
-    Reply reply = run();
-    rows.ChargeLastEdit();
-    return reply;
-  } catch (OverBudget& over) {
-    rows.RollBack();
-    rows.BeginCommand();  // it counts, like any other command that fails
-    return std::move(over.reply);
-  }
-}
-
 // What nodes propose themselves is bounded where it is made, and must not fail. That includes the
 // writes of scripts, which the leader has run within the budget.
 bool HasBudget(const DataCommand& command) {
@@ -359,6 +333,9 @@ Reply RunExpiry(std::span<const ExpiringKey> keys, Keyspace& rows, const ApplyOp
   for (const ExpiringKey& key : keys) {
     const Slot slot = SlotOf(key.key);
     if (rows.applied().shard.Check({.slots = {SlotRange{slot, slot}}})) continue;
+    // Its part runs as of the time of its order.
+    if (!rows.applied().shard.parts.empty() && rows.applied().shard.IsParked(MarkOf(key.key)))
+      continue;
     if (!rows.applied().places.Contains(key.place)) continue;  // flushed since
     txn.SelectPlace(key.place);
     Row* const row = txn.Find(key.key);
@@ -422,11 +399,19 @@ Reply RunOnce(const CommandOrigin& origin, Keyspace& rows, const Run& run) {
 
 }  // namespace
 
-std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows) {
+std::optional<TurnedAway> WhyNotRun(const DataCommand& command, const Keyspace& rows,
+                                    bool is_blocked) {
   const ShardState& shard = rows.applied().shard;
   if (shard.TakesEverything()) return std::nullopt;
   if (!rows.AtLevel(kFeatureLevelBounded)) return shard.Check(ScopeBeforeLevel3(command));
-  return shard.Check(ScopeOf(command, DataCommandTable()));
+  const std::optional<TurnedAway> why = shard.Check(ScopeOf(command, DataCommandTable()));
+  if (why || shard.parts.empty()) return why;
+  const TouchedKeys keys(command, DataCommandTable());
+  const auto is_in_the_way = [&](const ParkedPart& part) {
+    return keys.Meet(part) && (!is_blocked || !keys.IsOne() || part.pieces_run > 0);
+  };
+  if (std::ranges::none_of(shard.parts, is_in_the_way)) return std::nullopt;
+  return TurnedAway::kLocked;
 }
 
 const CommandTable& DataCommandTable() {
@@ -562,10 +547,10 @@ Reply ReadTransaction(Transaction& txn, Arguments arguments) {
 
 namespace {
 
-// Throws NotYet until the locks have ended that the read met first: their transactions may be
+// Throws NotYet until the locks and parts have ended that the read met first: they may be
 // acknowledged already. Later ones are concurrent with the read, and may never leave a gap.
-void AwaitEarlierLocks(const ShardState& shard, const SlotSet& slots,
-                       std::vector<TransactionId>* awaited) {
+void AwaitEarlierHolders(const ShardState& shard, const SlotSet& slots, const TouchedKeys& keys,
+                         std::vector<TransactionId>* awaited) {
   if (shard.Holds(kClockShiftId)) throw NotYet{};  // rows change under this lock
   const bool is_first = awaited == nullptr || awaited->empty();
   std::vector<TransactionId> holders;
@@ -575,22 +560,35 @@ void AwaitEarlierLocks(const ShardState& shard, const SlotSet& slots,
       holders.push_back(lock.holder);
     }
   }
+  for (const ParkedPart& part : shard.parts) {
+    // A part may pause in the middle of a transaction.
+    if (is_first || part.pieces_run > 0 ? keys.Meet(part)
+                                        : std::ranges::contains(*awaited, part.bundle)) {
+      holders.push_back(part.bundle);
+    }
+  }
   if (holders.empty()) return;
   if (awaited != nullptr) *awaited = std::move(holders);
   throw NotYet{};
 }
 
-// A lock turns a read of several slots away. A read of one slot waits instead, and takes effect
-// before the locks that follow. So do reads that promise no single instant. Throws NotYet.
+// A lock turns a read of several slots away, and a part a read of several keys. Other reads wait
+// instead, and take effect before the locks and parts that follow. So do reads that promise no
+// single instant. Throws NotYet.
 std::optional<TurnedAway> WhyNotRead(const CommandSpec& spec, Arguments arguments,
                                      const ShardState& shard, const ReadOptions& options) {
   const CommandScope scope = ScopeOf(spec, arguments);
   const std::optional<TurnedAway> why = shard.Check(scope);
-  const auto awaited_slots = spec.data.awaited_slots;
-  if (why == TurnedAway::kElsewhere || (awaited_slots == nullptr && scope.slots.Count() != 1))
-    return why;
-  AwaitEarlierLocks(shard, awaited_slots != nullptr ? awaited_slots(arguments) : scope.slots,
-                    options.awaited_locks);
+  if (why == TurnedAway::kElsewhere) return why;
+  if (spec.data.awaited_slots != nullptr) {
+    const SlotSet slots = spec.data.awaited_slots(arguments);
+    AwaitEarlierHolders(shard, slots, TouchedKeys(slots), options.awaited_locks);
+    return std::nullopt;
+  }
+  const TouchedKeys keys = shard.parts.empty() ? TouchedKeys() : TouchedKeys(spec, arguments);
+  if (!keys.IsOne() && keys.AreParkedIn(shard.parts)) return TurnedAway::kLocked;
+  if (scope.slots.Count() != 1) return why;
+  AwaitEarlierHolders(shard, scope.slots, keys, options.awaited_locks);
   return std::nullopt;
 }
 

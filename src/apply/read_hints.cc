@@ -5,19 +5,27 @@
 #include "seshat/apply/command_scope.h"
 
 namespace seshat {
-namespace {
 
-SlotSet SlotsToLookUp(const AppliedState& applied) {
-  if (applied.holds_expiry) return SlotSet::All();
-  return applied.shard.ForeignOrLocked();
+ReadHints::ReadHints() : lookups_(std::make_shared<const Lookups>()) {
+  SetPlaces({});
 }
 
-}  // namespace
+ReadHints::Lookups ReadHints::LookupsOf(const AppliedState& applied) {
+  if (applied.holds_expiry) return {.slots = SlotSet::All()};
+  return {.slots = applied.shard.ForeignOrLocked(), .parts = applied.shard.parts};
+}
 
 bool ReadHints::MaySkipApplied(const CommandSpec& spec, Arguments arguments) const {
-  if (!has_slots_.load()) return true;
+  if (!has_lookups_.load()) return true;
   // Commands without a key of their own may scan, and need to know what is foreign.
-  return spec.keys.first != 0 && !slots_.Load()->Overlaps(ScopeOf(spec, arguments).slots);
+  if (spec.keys.first == 0) return false;
+  const std::shared_ptr<const Lookups> lookups = lookups_.Load();
+  if (lookups->slots.Overlaps(ScopeOf(spec, arguments).slots)) return false;
+  if (lookups->parts.empty() && lookups->next_parts.empty()) return true;
+  // Such a read waits for all parts in its slots.
+  if (spec.data.awaited_slots != nullptr) return false;
+  const TouchedKeys keys(spec, arguments);
+  return !keys.AreParkedIn(lookups->parts) && !keys.AreParkedIn(lookups->next_parts);
 }
 
 void ReadHints::BeforeWrite(const AppliedState& applied) {
@@ -25,10 +33,12 @@ void ReadHints::BeforeWrite(const AppliedState& applied) {
   const bool is_corrected =
       std::exchange(clock_correction_, applied.clock_correction) != applied.clock_correction;
   const bool affects_all = is_corrected || applied.places != places();
-  if (SlotSet slots = affects_all ? SlotSet::All() : SlotsToLookUp(applied); !slots.empty()) {
+  if (Lookups next = LookupsOf(applied); affects_all || next != Lookups()) {
     const MutexLock lock(mutex_);
-    slots.Add(*slots_.Load());
-    Set(std::move(slots));
+    const std::shared_ptr<const Lookups> before = lookups_.Load();
+    next.slots.Add(affects_all ? SlotSet::All() : before->slots);
+    if (next.parts != before->parts) next.next_parts = std::exchange(next.parts, before->parts);
+    Set(std::move(next));
   }
   clock_ms_.store(applied.clock.value);
 }
@@ -38,13 +48,13 @@ void ReadHints::AfterWrite(const AppliedState& applied) {
   clock_offset_ms_.store(applied.clock_offset_ms);
   command_bytes_max_.store(applied.command_bytes_max, std::memory_order_relaxed);
   const MutexLock lock(mutex_);
-  if (!expects_snapshot_) Set(SlotsToLookUp(applied));
+  if (!expects_snapshot_) Set(LookupsOf(applied));
 }
 
 void ReadHints::ExpectSnapshot() {
   const MutexLock lock(mutex_);
   expects_snapshot_ = true;
-  Set(SlotSet::All());
+  Set({.slots = SlotSet::All()});
 }
 
 void ReadHints::Reopen(const AppliedState& applied) {
@@ -54,7 +64,7 @@ void ReadHints::Reopen(const AppliedState& applied) {
   command_bytes_max_.store(applied.command_bytes_max, std::memory_order_relaxed);
   const MutexLock lock(mutex_);
   expects_snapshot_ = false;
-  Set(SlotsToLookUp(applied));
+  Set(LookupsOf(applied));
 }
 
 void ReadHints::SetPlaces(const DatabasePlaces& places) {
@@ -63,10 +73,10 @@ void ReadHints::SetPlaces(const DatabasePlaces& places) {
   places_[1].store(words[1], std::memory_order_release);
 }
 
-void ReadHints::Set(SlotSet slots) {
-  if (slots == *slots_.Load()) return;
-  has_slots_.store(!slots.empty());
-  slots_.Store(std::make_shared<const SlotSet>(std::move(slots)));
+void ReadHints::Set(Lookups lookups) {
+  if (lookups == *lookups_.Load()) return;
+  has_lookups_.store(lookups != Lookups());
+  lookups_.Store(std::make_shared<const Lookups>(std::move(lookups)));
   version_.fetch_add(1);
 }
 

@@ -264,6 +264,14 @@ void ScriptRound::InterruptIfAbandoned() {
   if (is_abandoned()) interruption_ = TurnedAway::kNotYet;
 }
 
+template <typename... Command>
+void ScriptRound::InterruptIfParked(const Command&... command) {
+  const SharedList<ParkedPart>& parts = rows_.applied().shard.parts;
+  if (!interruption_ && !parts.empty() && TouchedKeys(command...).AreParkedIn(parts)) {
+    interruption_ = TurnedAway::kLocked;
+  }
+}
+
 void ScriptRound::BeginGathered(UnixMillis now, std::uint64_t seed, std::uint64_t budget_bytes) {
   options_.entry_time = now;
   options_.random_seed = seed - rows_.applied().revision.value();
@@ -302,6 +310,7 @@ Result<bool> ScriptRound::Admit(const DataCommand& command, const CommandTable& 
       interruption_ = TurnedAway::kBehind;
     } else if (!shard.TakesEverything()) {
       interruption_ = shard.Check(ScopeOf(command, table));
+      InterruptIfParked(command, table);
     }
     return !interruption_;
   });
@@ -359,6 +368,7 @@ Result<Reply> ScriptRound::Run(std::string_view encoded) {
       interruption_ = TurnedAway::kElsewhere;
     }
   }
+  InterruptIfParked(command, DataCommandTable());
   return RunWithin([&] { return ScopeOf(command, DataCommandTable()); },
                    [&] {
                      if (!is_of_importer_ && IsFenced(command, rows_)) {
@@ -448,6 +458,7 @@ Result<Reply> ScriptRound::Call(const CommandSpec& spec, int database, Arguments
   };
   // What a read takes is free again afterwards, and is not repeated when the writes are applied.
   const CommandBudget before = rows_.budget();
+  InterruptIfParked(spec, arguments);
   Result<Reply> reply = RunWithin([&] { return ScopeOf(spec, arguments); }, read);
   rows_.budget().RewindTo(before);
   return reply;

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "bundles/bundle_steps.h"
 #include "clock_steps.h"
 #include "command_runs.h"
 #include "replies/sessions.h"
@@ -22,9 +23,12 @@ namespace {
 // Locks and decisions together. They are written with every batch.
 constexpr std::size_t kOpenTransactionsMax = 1024;
 
-Reply AddLock(ShardState& shard, const v1::SlotLock& message) {
-  const std::optional<SlotLock> lock = FromProto(message);
+Reply AddLock(Transaction& txn, const v1::ShardStep& step) {
+  ShardState& shard = txn.rows().applied().shard;
+  const std::optional<SlotLock> lock = FromProto(step.lock());
   RequireSound(lock && shard.LockOf(lock->holder) == nullptr);
+  // A lock overtakes only the parts that are not ordered yet.
+  if (RunParts(txn, step) != RunEnd::kComplete) return Accepted(false);
   if (shard.locks.size() + shard.decisions.size() >= kOpenTransactionsMax) return Accepted(false);
   shard.locks.push_back(*lock);
   return Reply::Integer(shard.Holds(lock->holder) ? 1 : 2);
@@ -40,8 +44,11 @@ Reply ExtendLock(ShardState& shard, const v1::SlotLock& message) {
     if (other == own || (other > own && other->scope.Overlaps(own->scope))) continue;
     if (other->scope.Overlaps(more->scope)) return Accepted(false);
   }
-  if (own != shard.locks.end()) own->scope.Add(more->scope);
-  return Accepted(own != shard.locks.end());
+  if (own == shard.locks.end()) return Accepted(false);
+  if (!more->overtakes && shard.HasParkedKeysIn(more->scope.slots)) return Accepted(false);
+  own->scope.Add(more->scope);
+  own->overtakes = own->overtakes && more->overtakes;
+  return Accepted(true);
 }
 
 // `applied`: the transaction's write to this shard, if it has one.
@@ -76,8 +83,11 @@ bool RaiseFence(Keyspace& rows, const TransactionId& batch) {
 bool MayDecide(Keyspace& rows, const TransactionId& id, const v1::Decision& decision) {
   const ShardState& shard = rows.applied().shard;
   if (id.term == Term()) return shard.Holds(id) || shard.importing == id;
+  // A bundle that was ordered since then may have run in a shard that the batch has not locked.
+  const bool is_overtaken =
+      decision.has_order_count() && decision.order_count() != shard.order_count;
   // An earlier coordinator may have decided a copy of a command since this one looked.
-  return RaiseFence(rows, id) &&
+  return RaiseFence(rows, id) && !is_overtaken &&
          std::ranges::none_of(decision.replies(), [&](const v1::KeptReply& kept) {
            return KeptReplies(rows, kept.session()).Find(kept.number()).has_value();
          });
@@ -158,8 +168,18 @@ Reply RunShardStep(Transaction& txn, Arguments args) {
   if (step.has_correct_clock()) return CorrectShardClock(rows, step.correct_clock());
   if (step.has_shift_clock()) return ContinueClockShift(rows);
   if (step.has_collect_garbage()) return RunGarbageStep(rows);
+  CloseOrders(rows.applied().shard, step);
+  if (step.has_close()) return Accepted(true);
   RequireSound(id != kClockShiftId && (id != TransactionId() || step.has_purge()));
-  if (step.has_lock()) return AddLock(rows.applied().shard, step.lock());
+  if (step.has_lock()) return AddLock(txn, step);
+  if (step.has_park()) return ParkPart(txn, id, step.park());
+  if (step.has_order()) return DecideBundle(txn, id, &step.order());
+  if (step.has_resolve()) return DecideBundle(txn, id, nullptr);
+  if (step.has_run()) return RunPartsAndReply(txn, id, step);
+  if (step.has_drop()) {
+    DropPart(rows, id);
+    return Accepted(true);
+  }
   if (step.has_extend()) return ExtendLock(rows.applied().shard, step.extend());
   if (step.has_decide()) return Decide(txn, id, *step.mutable_decide());
   if (step.has_finish()) return FinishTransaction(txn, id, step.finish());

@@ -142,6 +142,7 @@ Reply Fetch(Transaction& txn, Arguments args) {
   }
   reply.set_foreign_slots(applied.shard.foreign.Encode());
   reply.set_locked_slots(applied.shard.LockedByOthers(id).Encode());
+  reply.set_has_parts(!applied.shard.parts.empty());
   reply.set_index(applied.index.value());
   reply.set_revision(applied.revision.value());
   reply.set_time_ms(std::max(txn.now(), applied.clock).value);

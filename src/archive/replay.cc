@@ -141,9 +141,30 @@ class CutReplay {
   std::uint64_t total_bytes_ = 0;
 };
 
-// The next step toward releasing the lock of `id` in `shard`.
+// Runs the parts that are ordered, and then drops the others one at a time.
+Result<v1::ShardStep> UnparkingStep(const StateStore& state, GroupId shard,
+                                    const ShardState& parked) {
+  SESHAT_TRY_ASSIGN(const AppliedState home, ReadAppliedState(state, kFirstDataGroup));
+  v1::ShardStep step;
+  *step.mutable_id() = ToProto(parked.parts.begin()->bundle);
+  for (const BundleOrder& order : home.shard.orders) {
+    if (parked.PartOf(order.bundle) == nullptr || !std::ranges::contains(order.shards, shard))
+      continue;
+    *step.add_orders() = ToProto(order);
+  }
+  step.orders().empty() ? step.set_drop(true) : step.set_run(true);
+  return step;
+}
+
+// The next step toward a shard without locks and parts. Ordered parts wait for the locks that have
+// overtaken them, and a clock shift waits for all parts.
 Result<v1::ShardStep> UnlockingStep(const RestorableCut& cut, const StateStore& state,
-                                    GroupId shard, const TransactionId& id) {
+                                    GroupId shard, const ShardState& locked) {
+  const auto lock = std::ranges::find_if(locked.locks, [&](const SlotLock& each) {
+    return each.holder != kClockShiftId || locked.parts.empty();
+  });
+  if (lock == locked.locks.end()) return UnparkingStep(state, shard, locked);
+  const TransactionId& id = lock->holder;
   v1::ShardStep step;
   if (id == kClockShiftId) {
     step.set_shift_clock(true);
@@ -169,9 +190,8 @@ Status ReleaseLocks(const RestorableCut& cut, StateStore& state, GroupId shard) 
   SESHAT_TRY_ASSIGN(AppliedState applied, ReadAppliedState(state, shard));
   // Blocked clients are served only in a term in which their node was alive.
   const Term term = applied.term.Next();
-  while (!applied.shard.locks.empty()) {
-    SESHAT_TRY_ASSIGN(const v1::ShardStep step,
-                      UnlockingStep(cut, state, shard, applied.shard.locks.front().holder));
+  while (!applied.shard.locks.empty() || !applied.shard.parts.empty()) {
+    SESHAT_TRY_ASSIGN(const v1::ShardStep step, UnlockingStep(cut, state, shard, applied.shard));
     const std::string argument = step.SerializeAsString();
     const std::string command =
         EncodeClientCommand(0, std::array{kShardStep, std::string_view(argument)});
@@ -185,7 +205,7 @@ Status ReleaseLocks(const RestorableCut& cut, StateStore& state, GroupId shard) 
     entry.commands = {command};
     SESHAT_TRY(machine->Apply(std::move(entries)));
     SESHAT_TRY_ASSIGN(AppliedState after, ReadAppliedState(state, shard));
-    if (after.shard.locks == applied.shard.locks && after.clock_shift == applied.clock_shift) {
+    if (after.shard == applied.shard && after.clock_shift == applied.clock_shift) {
       return MakeError(ErrorCode::kCorruption,
                        fmt::format("shard {} cannot finish an open transaction", shard.value()));
     }

@@ -397,7 +397,7 @@ std::span<const CommandSpec> BitmapCommands() {
       {"bitop", -4, kGrows, kBitmap, {2, -1, 1}, BitOp, {}, {.event = "set"}},
       {"bitpos", -3, kReads, kBitmap, {1, 1, 1}, BitPos},
       {"getbit", 3, kReadsFast, kBitmap, {1, 1, 1}, GetBit},
-      {"setbit", 4, kGrows, kBitmap, {1, 1, 1}, SetBit},
+      {"setbit", 4, kGrows | kTerse, kBitmap, {1, 1, 1}, SetBit},
   };
   return kCommands;
 }

@@ -15,6 +15,10 @@ inline constexpr CommandFlag kGrows = kWrites | CommandFlag::kDenyOom;
 inline constexpr CommandFlag kReadsFast = kReads | CommandFlag::kFast;
 inline constexpr CommandFlag kWritesFast = kWrites | CommandFlag::kFast;
 inline constexpr CommandFlag kGrowsFast = kGrows | CommandFlag::kFast;
+// In addition, for writes that may be in a bundle. Only kSimple ones may be in a transaction that
+// is split between shards.
+inline constexpr CommandFlag kTerse = CommandFlag::kSmallReply;
+inline constexpr CommandFlag kSimple = kTerse | CommandFlag::kBoundedWork;
 
 inline constexpr DataPolicy kNoEvent{.event = ""};
 

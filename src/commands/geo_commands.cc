@@ -368,7 +368,7 @@ std::span<const CommandSpec> GeoCommands() {
   constexpr auto kGeo = AclCategory::kGeo;
 
   static constexpr CommandSpec kCommands[] = {
-      {"geoadd", -5, kGrows, kGeo, {1, 1, 1}, GeoAdd, {}, {.event = "zadd"}},
+      {"geoadd", -5, kGrows | kSimple, kGeo, {1, 1, 1}, GeoAdd, {}, {.event = "zadd"}},
       {"geodist", -4, kReads, kGeo, {1, 1, 1}, GeoDist},
       {"geohash", -2, kReads, kGeo, {1, 1, 1}, GeoHash},
       {"geopos", -2, kReads, kGeo, {1, 1, 1}, GeoPos},

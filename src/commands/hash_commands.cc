@@ -159,20 +159,20 @@ std::span<const CommandSpec> HashCommands() {
   constexpr auto kHash = AclCategory::kHash;
 
   static constexpr CommandSpec kCommands[] = {
-      {"hdel", -3, kWritesFast, kHash, {1, 1, 1}, HDel},
+      {"hdel", -3, kWritesFast | kSimple, kHash, {1, 1, 1}, HDel},
       {"hexists", 3, kReadsFast, kHash, {1, 1, 1}, HExists},
       {"hget", 3, kReadsFast, kHash, {1, 1, 1}, HGet},
       {"hgetall", 2, kReads, kHash, {1, 1, 1}, HGetAll},
-      {"hincrby", 4, kGrowsFast, kHash, {1, 1, 1}, HIncrBy},
-      {"hincrbyfloat", 4, kGrowsFast, kHash, {1, 1, 1}, HIncrByFloat},
+      {"hincrby", 4, kGrowsFast | kSimple, kHash, {1, 1, 1}, HIncrBy},
+      {"hincrbyfloat", 4, kGrowsFast | kSimple, kHash, {1, 1, 1}, HIncrByFloat},
       {"hkeys", 2, kReads, kHash, {1, 1, 1}, HKeys},
       {"hlen", 2, kReadsFast, kHash, {1, 1, 1}, HLen},
       {"hmget", -3, kReadsFast, kHash, {1, 1, 1}, HMGet},
-      {"hmset", -4, kGrowsFast, kHash, {1, 1, 1}, HSet<false>, {}, {.event = "hset"}},
+      {"hmset", -4, kGrowsFast | kSimple, kHash, {1, 1, 1}, HSet<false>, {}, {.event = "hset"}},
       {"hrandfield", -2, kReads, kHash, {1, 1, 1}, HRandField},
       {"hscan", -3, kReads, kHash, {1, 1, 1}, HScan},
-      {"hset", -4, kGrowsFast, kHash, {1, 1, 1}, HSet<true>},
-      {"hsetnx", 4, kGrowsFast, kHash, {1, 1, 1}, HSetNx, {}, {.event = "hset"}},
+      {"hset", -4, kGrowsFast | kSimple, kHash, {1, 1, 1}, HSet<true>},
+      {"hsetnx", 4, kGrowsFast | kSimple, kHash, {1, 1, 1}, HSetNx, {}, {.event = "hset"}},
       {"hstrlen", 3, kReadsFast, kHash, {1, 1, 1}, HStrLen},
       {"hvals", 2, kReads, kHash, {1, 1, 1}, HVals},
   };

@@ -269,7 +269,7 @@ std::span<const CommandSpec> HashFieldTtlCommands() {
       After70({"hpexpireat", -6, kExpires, kHash, {1, 1, 1}, HExpire<kAtMillis>}),
       After70({"hpexpiretime", -5, kReadsFast, kHash, {1, 1, 1}, HTtl<kAtMillis>}),
       After70({"hpttl", -5, kReadsFast, kHash, {1, 1, 1}, HTtl<kInMillis>}),
-      After70({"hsetex", -6, kGrowsFast, kHash, {1, 1, 1}, HSetEx}),
+      After70({"hsetex", -6, kGrowsFast | kTerse, kHash, {1, 1, 1}, HSetEx}),
       After70({"httl", -5, kReadsFast, kHash, {1, 1, 1}, HTtl<kInSeconds>}),
   };
   return kCommands;

@@ -116,7 +116,7 @@ std::span<const CommandSpec> HyperLogLogCommands() {
   constexpr auto kHyperLogLog = AclCategory::kHyperLogLog;
 
   static constexpr CommandSpec kCommands[] = {
-      {"pfadd", -2, kGrowsFast, kHyperLogLog, {1, 1, 1}, PfAdd},
+      {"pfadd", -2, kGrowsFast | kSimple, kHyperLogLog, {1, 1, 1}, PfAdd},
       {"pfcount", -2, kCount, kHyperLogLog, {1, -1, 1}, PfCount},
       {"pfdebug", 3, kGrows | CommandFlag::kAdmin, kHyperLogLog, {2, 2, 1}, PfDebug},
       {"pfmerge", -2, kGrows, kHyperLogLog, {1, -1, 1}, PfMerge, {}, {.event = "pfadd"}},

@@ -532,6 +532,7 @@ std::span<const CommandSpec> KeyCommands() {
   constexpr auto kWatch = kAnyTime | CommandFlag::kNoScript | CommandFlag::kFast |
                           CommandFlag::kAllowBusy | CommandFlag::kAlone | CommandFlag::kNoTouch;
   constexpr auto kInspectsFast = kReadsFast | CommandFlag::kNoTouch;
+  constexpr DataPolicy kCountsKeys{.split = Split::kSum};
   constexpr DataPolicy kWatchPolicy{.awaited_slots = WatchedSlots, .merge = Merge::kPerKey};
   constexpr DataPolicy kScanPolicy{.slots = SlotOfScan, .awaited_slots = SlotOfScan};
   constexpr auto kAllKeys = [](Merge merge) {
@@ -542,32 +543,39 @@ std::span<const CommandSpec> KeyCommands() {
   static constexpr CommandSpec kCommands[] = {
       {"copy", -3, kGrows, kKeyspace, {1, 2, 1}, Copy, {}, {.event = "copy_to"}},
       {"dbsize", 1, kReadsFast, kKeyspace, {}, DbSize, {}, kAllKeys(Merge::kKeyCount)},
-      {"del", -2, kWrites, kKeyspace, {1, -1, 1}, Del},
+      {"del", -2, kWrites | kSimple, kKeyspace, {1, -1, 1}, Del, {}, kCountsKeys},
       {"dump", 2, kReads, kKeyspace, {1, 1, 1}, Dump},
-      {"exists", -2, kInspectsFast, kKeyspace, {1, -1, 1}, Exists},
-      {"expire", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kInSeconds>},
-      {"expireat", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kAtSeconds>},
+      {"exists", -2, kInspectsFast, kKeyspace, {1, -1, 1}, Exists, {}, kCountsKeys},
+      {"expire", -3, kWritesFast | kSimple, kKeyspace, {1, 1, 1}, Expire<kInSeconds>},
+      {"expireat", -3, kWritesFast | kSimple, kKeyspace, {1, 1, 1}, Expire<kAtSeconds>},
       {"expiretime", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Ttl<kAtSeconds>},
       DatabaseRow("flushall", -1, kWrites, FlushAll),
       DatabaseRow("flushdb", -1, kWrites, FlushDb, FlushedDatabase),
       {"keys", 2, kReads, kDangerous, {}, Keys, {}, kAllKeys(Merge::kConcatenate)},
       {"move", 3, kWritesFast, kKeyspace, {1, 1, 1}, Move},
-      {"persist", 2, kWritesFast, kKeyspace, {1, 1, 1}, Persist},
-      {"pexpire", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kInMillis>},
-      {"pexpireat", -3, kWritesFast, kKeyspace, {1, 1, 1}, Expire<kAtMillis>},
+      {"persist", 2, kWritesFast | kSimple, kKeyspace, {1, 1, 1}, Persist},
+      {"pexpire", -3, kWritesFast | kSimple, kKeyspace, {1, 1, 1}, Expire<kInMillis>},
+      {"pexpireat", -3, kWritesFast | kSimple, kKeyspace, {1, 1, 1}, Expire<kAtMillis>},
       {"pexpiretime", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Ttl<kAtMillis>},
       {"pttl", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Ttl<kInMillis>},
       {"randomkey", 1, kReads, kKeyspace, {}, RandomKey, {}, kAllKeys(Merge::kPickOne)},
-      {"rename", 3, kWrites, kKeyspace, {1, 2, 1}, Rename<false>},
-      {"renamenx", 3, kWritesFast, kKeyspace, {1, 2, 1}, Rename<true>},
-      {"restore", -4, kGrows, kDangerous, {1, 1, 1}, Restore, {}, kRestorePolicy},
+      {"rename", 3, kWrites | kTerse, kKeyspace, {1, 2, 1}, Rename<false>},
+      {"renamenx", 3, kWritesFast | kTerse, kKeyspace, {1, 2, 1}, Rename<true>},
+      {"restore", -4, kGrows | kTerse, kDangerous, {1, 1, 1}, Restore, {}, kRestorePolicy},
       After70({"restore-asking", -4, kGrows, kDangerous, {1, 1, 1}, Restore, {}, kRestorePolicy}),
       {"scan", -2, kReads, kKeyspace, {}, Scan, {}, kScanPolicy},
       DatabaseRow("swapdb", 3, kWritesFast, SwapDb, SwappedDatabases),
-      {"touch", -2, kReadsFast | CommandFlag::kTouches, kKeyspace, {1, -1, 1}, Exists},
+      {"touch",
+       -2,
+       kReadsFast | CommandFlag::kTouches,
+       kKeyspace,
+       {1, -1, 1},
+       Exists,
+       {},
+       kCountsKeys},
       {"ttl", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Ttl<kInSeconds>},
       {"type", 2, kInspectsFast, kKeyspace, {1, 1, 1}, Type},
-      {"unlink", -2, kWritesFast, kKeyspace, {1, -1, 1}, Del},
+      {"unlink", -2, kWritesFast | kSimple, kKeyspace, {1, -1, 1}, Del, {}, kCountsKeys},
       CommandSpec{
           "watch", -2, kWatch, AclCategory::kTransaction, {1, -1, 1}, Watch, {}, kWatchPolicy}
           .With({.runs_in_multi = true,

@@ -214,7 +214,7 @@ std::span<const CommandSpec> SetCommands() {
   constexpr auto kSet = AclCategory::kSet;
 
   static constexpr CommandSpec kCommands[] = {
-      {"sadd", -3, kGrowsFast, kSet, {1, 1, 1}, SAdd},
+      {"sadd", -3, kGrowsFast | kSimple, kSet, {1, 1, 1}, SAdd},
       {"scard", 2, kReadsFast, kSet, {1, 1, 1}, SCard},
       {"sdiff", -2, kReads, kSet, {1, -1, 1}, SCombine<SetOperation::kDifference>},
       {"sdiffstore", -3, kGrows, kSet, {1, -1, 1}, SCombineStore<SetOperation::kDifference>},
@@ -224,10 +224,10 @@ std::span<const CommandSpec> SetCommands() {
       {"sismember", 3, kReadsFast, kSet, {1, 1, 1}, SIsMember},
       {"smembers", 2, kReads, kSet, {1, 1, 1}, SCombine<SetOperation::kIntersection>},
       {"smismember", -3, kReadsFast, kSet, {1, 1, 1}, SMIsMember},
-      {"smove", 4, kWritesFast, kSet, {1, 2, 1}, SMove},
+      {"smove", 4, kWritesFast | kTerse, kSet, {1, 2, 1}, SMove},
       {"spop", -2, kWritesFast, kSet, {1, 1, 1}, SPop},
       {"srandmember", -2, kReads, kSet, {1, 1, 1}, SRandMember},
-      {"srem", -3, kWritesFast, kSet, {1, 1, 1}, SRem},
+      {"srem", -3, kWritesFast | kSimple, kSet, {1, 1, 1}, SRem},
       {"sscan", -3, kReads, kSet, {1, 1, 1}, SScan},
       {"sunion", -2, kReads, kSet, {1, -1, 1}, SCombine<SetOperation::kUnion>},
       {"sunionstore", -3, kGrows, kSet, {1, -1, 1}, SCombineStore<SetOperation::kUnion>},

@@ -534,15 +534,15 @@ std::span<const CommandSpec> StreamCommands() {
   constexpr auto kStream = AclCategory::kStream;
 
   static constexpr CommandSpec kCommands[] = {
-      {"xadd", -5, kGrowsFast, kStream, {1, 1, 1}, XAdd},
-      {"xdel", -3, kWritesFast, kStream, {1, 1, 1}, XDel},
+      {"xadd", -5, kGrowsFast | kTerse, kStream, {1, 1, 1}, XAdd},
+      {"xdel", -3, kWritesFast | kSimple, kStream, {1, 1, 1}, XDel},
       {"xlen", 2, kReadsFast, kStream, {1, 1, 1}, XLen},
       {"xrange", -4, kReads, kStream, {1, 1, 1}, XRange},
       ReadingRow<false>("xread", -4, kReads | CommandFlag::kAlone),
       ReadingRow<true>("xreadgroup", -7, kWrites),
       {"xrevrange", -4, kReads, kStream, {1, 1, 1}, XRevRange},
       {"xsetid", -3, kGrowsFast, kStream, {1, 1, 1}, XSetId},
-      {"xtrim", -4, kWrites, kStream, {1, 1, 1}, XTrim},
+      {"xtrim", -4, kWrites | kTerse, kStream, {1, 1, 1}, XTrim},
   };
   return kCommands;
 }

@@ -563,7 +563,7 @@ std::span<const CommandSpec> StreamGroupCommands() {
       {"xinfo|stream", -3, kReads, kStream, {2, 2, 1}, XInfoStream},
   };
   static constexpr CommandSpec kCommands[] = {
-      {"xack", -4, kWritesFast, kStream, {1, 1, 1}, XAck, {}, kNoEvent},
+      {"xack", -4, kWritesFast | kSimple, kStream, {1, 1, 1}, XAck, {}, kNoEvent},
       {"xautoclaim", -6, kWritesFast, kStream, {1, 1, 1}, XAutoClaim, {}, kNoEvent},
       {"xclaim", -6, kWritesFast, kStream, {1, 1, 1}, XClaim, {}, kNoEvent},
       {.full_name = "xgroup", .arity = -2, .subcommands = kGroupCommands},

@@ -46,20 +46,23 @@ Future<CallStatus> Batch::Commit() {
   const GroupReplica home = calls_.routing().router.FindReplica(kHome);
   setup_.terms.term = std::max(home.info->changes.applied()->term, Term(1));
   if (!home.group->IsLeader()) co_return CallUnavailable("this node does not lead shard 1");
-  for (bool waits = false;;) {
-    const CallStatus attempt = co_await Attempt(waits);
+  while (true) {
+    const CallStatus attempt = co_await Attempt();
     if (attempt) break;
     transaction_->Abort();
+    order_turns_ = {};
     const CallFailure* const permanent = attempt.error().kind == CallFailure::Kind::kPermanent
                                              ? &attempt.error()
                                              : FindPermanent(transaction_->failures());
     if (permanent != nullptr && Isolate(*permanent)) continue;
     failures_.insert(transaction_->failures().begin(), transaction_->failures().end());
     if (!failures_.empty()) co_return std::unexpected(failures_.begin()->second);
-    waits = attempt.error().kind == CallFailure::Kind::kLockLost;
-    if (!waits || calls_.Now() >= until) co_return attempt;
+    waits_ = attempt.error().kind == CallFailure::Kind::kLockLost;
+    if (!waits_ || calls_.Now() >= until) co_return attempt;
   }
-  co_return co_await Decide();
+  const CallStatus decided = co_await Decide();
+  order_turns_ = {};
+  co_return decided;
 }
 
 bool Batch::Isolate(const CallFailure& failure) {
@@ -84,7 +87,7 @@ CommandScope Batch::DeclaredScope() const {
   return scope;
 }
 
-Future<CallStatus> Batch::Attempt(bool waits) {
+Future<CallStatus> Batch::Attempt() {
   const MonotonicTime begun_at = calls_.Now();
   const MonotonicTime until = begun_at + calls_.env().options.request_timeout;
   times_.clear();
@@ -94,9 +97,9 @@ Future<CallStatus> Batch::Attempt(bool waits) {
   // Scripts may use other keys than they name, so they run first to show which. Other commands
   // would only risk a second run.
   CommandScope scope = DeclaredScope();
-  if (waits || !has_scripts_ || has_watches_ || scope.texts) {
+  if (waits_ || !has_scripts_ || has_watches_ || scope.texts) {
     scope.Add(read_);
-    SESHAT_CO_TRY_RESULT(co_await Lock(scope, waits));
+    SESHAT_CO_TRY_RESULT(co_await Lock(scope));
   }
   for (bool is_first = true; calls_.Now() < until; is_first = false) {
     SESHAT_CO_TRY_RESULT(co_await Prepare(is_first));
@@ -111,7 +114,7 @@ Future<CallStatus> Batch::Attempt(bool waits) {
     if (is_complete && !is_valid && needs_no_locks)
       SESHAT_CO_TRY_RESULT(co_await Validate(is_valid));
     if (!is_valid) {
-      SESHAT_CO_TRY_RESULT(co_await Lock(read, /*waits=*/false));
+      SESHAT_CO_TRY_RESULT(co_await Lock(read));
       if (is_complete) SESHAT_CO_TRY_RESULT(co_await Validate(is_valid));
     }
     if (!is_valid) continue;
@@ -127,13 +130,26 @@ bool Batch::IsLocked(const CommandScope& scope) const {
   return locked.Contains(scope.slots);
 }
 
-Future<CallStatus> Batch::Lock(const CommandScope& scope, bool waits) {
+Future<CallStatus> Batch::Lock(CommandScope scope) {
   ShardScopes scopes = reader_->table().Split(scope);
   const bool is_first = transaction_->scopes().empty();
   if (is_first) reader_->ForgetTimes();
-  if (!is_first || !waits) return transaction_->Extend(std::move(scopes));
-  scopes.try_emplace(kHome);
-  return transaction_->Lock(std::move(scopes), waits);
+  if (is_first && waits_) {
+    // It holds no orders back, because it waits for parts.
+    scopes.try_emplace(kHome);
+    co_return co_await transaction_->Lock(std::move(scopes), /*waits=*/true);
+  }
+  if (!waits_ && !order_turns_ && calls_.env().KeepsAllReplies()) {
+    const Future<Credit> granted;
+    order_turns_ = calls_.routing().order_turns->TryAcquire(Routing::kAllOrderTurns);
+    if (!order_turns_) {
+      calls_.routing().order_turns->Acquire(Routing::kAllOrderTurns, kNever,
+                                            calls_.lane().Bind(PromiseOf(granted)));
+      order_turns_ = co_await granted;
+    }
+    transaction_->Overtake(reader_->ReplicaOf(kHome)->info->changes.applied()->shard);
+  }
+  co_return co_await transaction_->Extend(std::move(scopes));
 }
 
 Future<CallStatus> Batch::Prepare(bool is_first) {

@@ -16,8 +16,6 @@ namespace {
 
 constexpr std::size_t kBatchCommandsMax = 2048;
 constexpr std::size_t kBatchRequestBytesMax = 4 << 20;
-// All commands wait this long, once, for a shard that has stopped answering.
-constexpr Duration kStepTimeoutMin = std::chrono::milliseconds(300);
 // Well below the age at which ShardUpkeep delivers a decision again.
 constexpr Duration kTimerInterval = std::chrono::milliseconds(25);
 
@@ -49,7 +47,7 @@ CommandOutcome Unavailable(std::string why) {
 }  // namespace
 
 Coordinator::Coordinator(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts)
-    : calls_(std::move(calls)), scripts_(std::move(scripts)), timeout_(kStepTimeoutMin) {}
+    : calls_(std::move(calls)), scripts_(std::move(scripts)) {}
 
 void Coordinator::Submit(std::vector<std::string> commands, MonotonicTime deadline,
                          UniqueFunction<void(std::vector<CommandOutcome>)> done) {
@@ -164,19 +162,16 @@ bool Coordinator::Admit(const Request& request, BatchCommand& command) const {
 Future<CallStatus> Coordinator::RunBatch(std::vector<BatchCommand*> commands) {
   const Environment& env = calls_.env();
   const MonotonicTime begun_at = env.Now();
-  Batch::Setup setup{.terms = {.timeout = timeout_, .full_shards = obstacles_->FullShards()},
-                     .avoided = obstacles_->Avoided(),
-                     .delivered = std::exchange(delivered_, {})};
+  Batch::Setup setup{
+      .terms = {.timeout = timeout_.value(), .full_shards = obstacles_->FullShards()},
+      .avoided = obstacles_->Avoided(),
+      .delivered = std::exchange(delivered_, {})};
   Batch batch(calls_, scripts_, std::move(commands), setup);
   const CallStatus committed = co_await batch.Commit();
   if (!committed || !batch.has_logged()) {
     delivered_.insert(delivered_.end(), setup.delivered.begin(), setup.delivered.end());
   }
-  // A shard that is only slow must get through in the end.
-  const Duration took = env.Now() - begun_at;
-  const Duration next = !committed ? std::max(timeout_, 2 * took) : (timeout_ + 2 * took) / 2;
-  timeout_ =
-      std::clamp(next, kStepTimeoutMin, std::max(kStepTimeoutMin, env.options.leaderless_wait));
+  timeout_.Adapt(env.Now() - begun_at, committed.has_value(), env.options);
   if (!committed) {
     for (const auto& [shard, why] : batch.failures()) obstacles_->Add(shard, why);
     if (batch.failures().empty() && !committed.error().IsTurnedAway()) {
@@ -198,7 +193,7 @@ Future<CallStatus> Coordinator::RunBatch(std::vector<BatchCommand*> commands) {
   const bool has_only_scripts = std::ranges::all_of(queue_, &Request::has_scripts);
   Requests awaiting = TakeOutcomes(batch.size());
   if (has_only_scripts) delay_.OnAnswered(queued - queue_.size(), begun_at, env.Now());
-  const CallTimeout timeout(calls_, env.Now() + timeout_);
+  const CallTimeout timeout(calls_, env.Now() + timeout_.value());
   std::ignore = co_await timeout.Watch(delivery);
   for (Request& request : awaiting) request.done(std::move(request.outcomes));
   co_return committed;

@@ -61,6 +61,13 @@ void Obstacles::AddLeaderless() {
   }
 }
 
+bool Obstacles::IsDown(GroupId shard, bool grows) const {
+  const auto obstacle = by_shard_.find(shard);
+  if (obstacle == by_shard_.end()) return false;
+  const Obstacle::Kind kind = obstacle->second.kind;
+  return kind == Obstacle::Kind::kUnreachable || (grows && kind == Obstacle::Kind::kFull);
+}
+
 const Obstacle* Obstacles::Find(const BatchCommand& command) const {
   for (const auto& [shard, obstacle] : by_shard_) {
     if (obstacle.kind == Obstacle::Kind::kFull && !command.needs_space) continue;

@@ -1,5 +1,6 @@
 #include "seshat/cross_shard/shard_transaction.h"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 #include <vector>
@@ -24,6 +25,14 @@ v1::ShardStep StepOf(const TransactionId& id) {
   v1::ShardStep step;
   *step.mutable_id() = ToProto(id);
   return step;
+}
+
+void AddOrders(v1::ShardStep& step, std::span<const BundleOrder> orders, GroupId shard) {
+  for (const BundleOrder& order : orders) {
+    if (!std::ranges::binary_search(order.shards, shard)) continue;
+    v1::BundleOrder& added = *step.add_orders() = ToProto(order);
+    added.clear_shards();
+  }
 }
 
 Future<CallStatus> DeliverDecision(ShardCalls calls, TransactionId id, v1::Decision decision) {
@@ -134,7 +143,10 @@ Future<CallStatus> ShardTransaction::LockIn(GroupId group, bool extends, bool ma
   SlotLock lock{.holder = id_, .scope = scopes_.at(group), .is_alone = scopes_.size() == 1};
   // Also slots that the shard is just handing over: their keys still count there.
   if (locks_everything_) lock.scope.slots = SlotSet::All();
+  // Commands on all keys may flush, swap or hold the databases that parts were checked against.
+  lock.overtakes = orders_ && !locks_everything_;
   v1::ShardStep step = StepOf(id_);
+  if (lock.overtakes && !extends) AddOrders(step, orders_->open, group);
   *(extends ? step.mutable_extend() : step.mutable_lock()) = ToProto(lock);
   locked_[group] = false;
   CallResult<Reply> reply = co_await timeout.Watch(calls_.Step(group, step, NeedsRoom(group)));
@@ -211,6 +223,7 @@ Future<CallResult<std::uint64_t>> ShardTransaction::Stage(GroupId group, v1::Sta
 
 Future<CallStatus> ShardTransaction::Decide(v1::Decision decision) {
   v1::ShardStep step = StepOf(id_);
+  if (orders_) decision.set_order_count(orders_->count);
   *step.mutable_decide() = std::move(decision);
   CallResult<Reply> reply = co_await calls_.Step(id_.home, step);
   // It may be decided. The leaders find that out; nobody else may unlock any more.

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "bundle_calls.h"
 #include "seshat/cross_shard/shard_transaction.h"
 #include "seshat/keyspace/garbage.h"
 #include "seshat/ports/periodic_task.h"
@@ -17,6 +18,8 @@ namespace {
 // Together less than an election. A coordinator that is taken for dead only has to begin again.
 constexpr Duration kUpkeepInterval = std::chrono::milliseconds(100);
 constexpr Duration kLeftoverAge = std::chrono::milliseconds(150);
+// Under load a bundle takes three rounds that long, and a question costs as much as a step.
+constexpr Duration kLeftoverBundleAge = std::chrono::milliseconds(500);
 constexpr Duration kCoordinatorPatience = std::chrono::milliseconds(400);
 
 constexpr std::uint64_t kGarbageStepsInFlightMax = 1024;
@@ -77,8 +80,8 @@ void ShardUpkeep::Round() {
   }
   std::erase_if(leftovers_, [&](const auto& known) { return !seen.contains(known.first); });
   for (const Leftover& leftover : seen) {
-    MonotonicTime& next =
-        leftovers_.try_emplace(leftover, calls_.Now() + kLeftoverAge).first->second;
+    const Duration age = leftover.is_bundle ? kLeftoverBundleAge : kLeftoverAge;
+    MonotonicTime& next = leftovers_.try_emplace(leftover, calls_.Now() + age).first->second;
     if (calls_.Now() < next) continue;
     next = kNever;
     Resolve(leftover).Then([self = shared_from_this(), leftover](bool is_removed) {
@@ -102,6 +105,8 @@ void ShardUpkeep::LookAfter(GroupId group, const GroupReplica& replica, const Sl
   for (const SlotLock& lock : applied->shard.locks) seen.emplace(group, lock.holder);
   for (const TransactionId& id : applied->shard.decisions) seen.emplace(group, id);
   seen.erase({group, kClockShiftId});
+  for (const ParkedPart& part : applied->shard.parts) seen.emplace(group, part.bundle, true);
+  for (const BundleOrder& order : applied->shard.orders) seen.emplace(group, order.bundle, true);
   if (applied->shard.importing != TransactionId()) {
     // A canceled move leaves its import open.
     if (move == nullptr || move->to != group) seen.emplace(group, applied->shard.importing);
@@ -170,12 +175,16 @@ bool ShardUpkeep::HasRemoteLeader(GroupId group) const {
 }
 
 Future<bool> ShardUpkeep::Resolve(Leftover leftover) {
-  const GroupId group = leftover.first;
-  const TransactionId id = leftover.second;
+  const GroupId group = leftover.shard;
+  const TransactionId id = leftover.id;
   const CoordinatorAnswer answer = co_await AskCoordinator(id);
   if (answer == CoordinatorAnswer::kOpen) co_return false;
   calls_.env().Count("cross_shard_recoveries_total",
                      "Attempts to end a transaction across shards whose coordinator has gone.");
+  if (leftover.is_bundle) {
+    co_await FinishBundle(calls_, id, group);
+    co_return false;
+  }
   const Result<Lookup> row =
       calls_.env().ports.store->Get(group, DecisionRowKey(id), ReadTier::kAnywhere);
   v1::Decision decision;

@@ -18,7 +18,7 @@ Future<CallStatus> ShardViews::Pin() {
   const auto is_unchanged = [&](const auto& shard) {
     const auto view = views_.find(shard.first);
     return view != views_.end() && view->second.revision == shard.second.revision() &&
-           shard.second.locked_slots() == SlotSet().Encode();
+           shard.second.locked_slots() == SlotSet().Encode() && !shard.second.has_parts();
   };
   if (!status || std::ranges::all_of(reader.fetched(), is_unchanged)) co_return status;
 

@@ -27,6 +27,15 @@ void EncodeShard(const ShardState& shard, v1::AppliedState& message) {
   if (shard.importing != TransactionId()) *message.mutable_importing() = ToProto(shard.importing);
   message.set_last_move(shard.last_move);
   message.set_canceled_move(shard.canceled_move);
+  for (const ParkedPart& part : shard.parts) {
+    v1::ParkedPart& written = *message.add_parts();
+    *written.mutable_bundle() = ToProto(part.bundle);
+    written.mutable_keys()->Add(part.keys.begin(), part.keys.end());
+    written.mutable_exclusive_keys()->Add(part.exclusive_keys.begin(), part.exclusive_keys.end());
+    written.set_pieces_run(part.pieces_run);
+  }
+  for (const BundleOrder& order : shard.orders) *message.add_orders() = ToProto(order);
+  message.set_order_count(shard.order_count);
 }
 
 Result<ShardState> DecodeShard(const v1::AppliedState& message) {
@@ -35,13 +44,25 @@ Result<ShardState> DecodeShard(const v1::AppliedState& message) {
   ShardState shard{.foreign = *std::move(foreign),
                    .importing = FromProto(message.importing()),
                    .last_move = message.last_move(),
-                   .canceled_move = message.canceled_move()};
+                   .canceled_move = message.canceled_move(),
+                   .order_count = message.order_count()};
   for (const v1::SlotLock& encoded : message.locks()) {
     std::optional<SlotLock> lock = FromProto(encoded);
     if (!lock) return MakeError(ErrorCode::kCorruption, "row \"applied\" has a malformed lock");
     shard.locks.push_back(*std::move(lock));
   }
   for (const v1::TransactionId& id : message.decisions()) shard.decisions.push_back(FromProto(id));
+  shard.parts.Edit([&](std::vector<ParkedPart>& parts) {
+    for (const v1::ParkedPart& part : message.parts()) {
+      parts.push_back({FromProto(part.bundle()),
+                       {std::from_range, part.keys()},
+                       {std::from_range, part.exclusive_keys()},
+                       part.pieces_run()});
+    }
+  });
+  shard.orders.Edit([&](std::vector<BundleOrder>& orders) {
+    for (const v1::BundleOrder& order : message.orders()) orders.push_back(FromProto(order));
+  });
   return shard;
 }
 

@@ -6,6 +6,21 @@
 #include "seshat/keyspace/keyspace.h"
 
 namespace seshat {
+namespace {
+
+bool HasParkedKeys(const ReadSet& reads, const ShardState& shard) {
+  static_assert((1U << kMarkHashBits) % kChangeBucketCount == 0);
+  if (!shard.HasParkedKeysIn(reads.slots)) return false;
+  const auto was_read = [&](KeyMark key) {
+    return reads.slots.Contains(SlotOfMark(key)) &&
+           std::ranges::contains(reads.buckets, key % kChangeBucketCount);
+  };
+  return reads.has_all_rows || std::ranges::any_of(shard.parts, [&](const ParkedPart& part) {
+           return std::ranges::any_of(part.keys, was_read);
+         });
+}
+
+}  // namespace
 
 ChangeBucket BucketOfRoot(std::string_view row_key) {
   return ReadBigEndian16(row_key.substr(6)) % kChangeBucketCount;  // a part of the key's hash
@@ -28,6 +43,11 @@ bool ChangeTable::HasChanged(const ReadSet& reads) const {
 Validity ChangeTable::Validate(const ReadSet& reads, const ShardState& shard, UnixMillis now,
                                const TransactionId& holder) const {
   if (shard.LockedByOthers(holder).Overlaps(reads.slots)) return Validity::kLocked;
+  // Parts in slots that the reader has locked take effect after it.
+  const SlotLock* const own = shard.LockOf(holder);
+  if (HasParkedKeys(reads, shard) && (own == nullptr || !own->scope.slots.Contains(reads.slots))) {
+    return Validity::kLocked;
+  }
   const bool is_due = reads.expires_at != UnixMillis() && reads.expires_at <= now;
   const bool has_moved = shard.foreign.Overlaps(reads.slots);
   return is_due || has_moved || HasChanged(reads) ? Validity::kChanged : Validity::kValid;

@@ -87,7 +87,7 @@ Status ReplayDirectory::ReadKeys(const RestorableCut& cut,
   std::vector<GroupId> unchanged;
   for (const auto& [shard, position] : cut.positions) {
     SESHAT_TRY_ASSIGN(const AppliedState applied, ReadAppliedState(engine().state(), shard));
-    if (applied.shard.locks.empty()) unchanged.push_back(shard);
+    if (applied.shard.locks.empty() && applied.shard.parts.empty()) unchanged.push_back(shard);
   }
   if (unchanged.size() == cut.positions.size()) return read(engine().state());
   SESHAT_TRY(CreateGroup(kSystemGroup));

@@ -113,6 +113,7 @@ Result<MovingGroup> CopyGroup(StorageEngine& engine, const Snapshot& snapshot,
   // At the moment of a backup each transaction is applied in all of its shards or in none.
   std::erase_if(applied.shard.locks, [](const auto& lock) { return lock.holder != kClockShiftId; });
   applied.shard.decisions.clear();
+  applied.shard.orders = {};  // the backup's locks have waited for all parts
   return MovingGroup{
       .group = wanted.group, .applied = applied, .highest = wanted.term, .state = std::move(state)};
 }

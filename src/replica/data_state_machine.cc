@@ -316,6 +316,7 @@ void DataStateMachine::PublishCounts() {
   }
   const ShardState& shard = applied().shard;
   info_->needs_upkeep.store(!shard.locks.empty() || !shard.decisions.empty() ||
+                                !shard.parts.empty() || !shard.orders.empty() ||
                                 shard.importing != TransactionId() || applied().HasForeignKeys(),
                             std::memory_order_relaxed);
   info_->waiting_clients.store(applied().waiting_clients, std::memory_order_relaxed);

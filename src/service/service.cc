@@ -18,6 +18,7 @@
 #include "seshat/base/check.h"
 #include "seshat/clients/process_usage.h"
 #include "seshat/cluster/system_state_machine.h"
+#include "seshat/cross_shard/bundler.h"
 #include "seshat/cross_shard/coordinator.h"
 #include "seshat/cross_shard/key_scanner.h"
 #include "seshat/cross_shard/shard_transaction.h"
@@ -136,6 +137,8 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
   forwards_ = std::make_shared<ForwardReceiver>(*routing, peers);
   coordinator_ = std::make_shared<Coordinator>(ShardCalls(routing, peers), node_->scripts);
   routing->coordinator = coordinator_.get();
+  bundler_ = std::make_shared<Bundler>(ShardCalls(routing, peers));
+  routing->bundler = bundler_.get();
   upkeep_ = std::make_shared<ShardUpkeep>(ShardCalls(routing, background));
   scanner_ = std::make_shared<KeyScanner>(ShardCalls(routing, background));
   credentials_ = std::make_shared<CredentialSync>(ShardCalls(routing, peers));
@@ -158,6 +161,7 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
 }
 
 void Service::DropQueuedWrites() {
+  node_->routing->order_turns->Clear();
   for (const auto& [group, replica] : node_->routing->router.Replicas()) replica.gate->Clear();
   node_->routing->windows.Clear();
 }
@@ -508,7 +512,7 @@ bool Service::IsAboveMaxMemory() const {
 
 bool Service::IsIdle() const {
   return node_->clients.metrics.in_flight() == 0 && forwards_->in_flight() == 0 &&
-         !coordinator_->is_busy();
+         !coordinator_->is_busy() && !bundler_->is_busy();
 }
 
 }  // namespace seshat

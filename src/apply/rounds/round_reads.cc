@@ -43,6 +43,7 @@ bool IsRowCurrent(Keyspace& rows, std::string_view row_key, std::string_view row
   if (!rows.applied().places.Contains(DatabaseOf(row_key))) return false;
   const Slot slot = SlotOfRow(row_key);
   if (rows.applied().shard.Check({.slots = {SlotRange{slot, slot}}})) return false;
+  if (rows.applied().shard.IsParked(MarkOfRow(row_key))) return false;
   // Serving a client between two runs would change what the second one has read.
   if (rows.Find(row_key).bytes != row || HasBlockedClients(rows, row_key)) return false;
   if (row.empty()) return true;

@@ -12,6 +12,8 @@
 
 #include "command_runs.h"
 #include "replies/served_replies.h"
+#include "seshat/apply/command_scope.h"
+#include "seshat/apply/data_command_table.h"
 #include "seshat/apply/executor.h"
 #include "seshat/apply/reply_delivery.h"
 #include "seshat/base/big_endian.h"
@@ -207,7 +209,7 @@ bool IsConfirmed(Keyspace& rows, const Waiting& waiting) {
 bool Serve(Keyspace& rows, const StoredClient& client, const RunWaiting& run) {
   const bool is_confirmed = IsConfirmed(rows, client.waiting);
   if (!is_confirmed && !rows.AtLevel(kFeatureLevelBounded)) return false;
-  if (!is_confirmed || WhyNotRun(client.command, rows)) {
+  if (!is_confirmed || WhyNotRun(client.command, rows, /*is_blocked=*/true)) {
     Defer(rows, client.number);
     return false;
   }
@@ -410,6 +412,15 @@ Reply BeginWaiting(Keyspace& rows, const CommandSpec& spec, const DataCommand& c
   }
   ++rows.applied().waiting_clients;
   return Reply::Simple(fmt::format("WAITING {} {}", number, wait.timeout_ms));
+}
+
+bool IsAwaitedWithOtherKeys(Keyspace& rows, int database, std::string_view key) {
+  if (rows.applied().waiting_clients == 0) return false;
+  const std::string row_key = ValueRowKey(RowKind::kValue, database, key);
+  return std::ranges::any_of(WaitQueue::ConditionsOn(rows, row_key), [&](const auto& condition) {
+    const StoredClient first(rows, *WaitQueue(rows, condition).First());
+    return !TouchedKeys(first.command, DataCommandTable()).IsOne();
+  });
 }
 
 void ResumeWaiting(Keyspace& rows) {

@@ -38,7 +38,11 @@ using RunWaiting = std::function<std::optional<Reply>(const DataCommand& command
 // After a command has changed keys: serves who waits for them, first come, first served.
 void ServeWaiting(Keyspace& rows, const RunWaiting& run);
 
-// A lock has ended, or a node was confirmed: the clients that were deferred get their turn.
+// Whether the next client that would be served from this key uses other keys too.
+bool IsAwaitedWithOtherKeys(Keyspace& rows, int database, std::string_view key);
+
+// A lock or a part has ended, or a node was confirmed: the clients that were deferred get their
+// turn.
 void ResumeWaiting(Keyspace& rows);
 // Slots have become foreign. Who waits for a key in them is served with an array: the reply of
 // TurnedAway::kElsewhere, and the command that its node has to route again.

@@ -164,7 +164,7 @@ void ForwardReceiver::Propose(ForwardRequest request, const GroupReplica& replic
   }
   const TraceContext trace = ports.tracer == nullptr ? TraceContext() : request.trace;
   const MonotonicTime deadline = routing_.env.Now() + request.time_left;
-  const bool is_coordinated = request.kind == ForwardKind::kCoordinated;
+  const ForwardKind kind = request.kind;
   const bool may_skip_log = request.may_skip_log;
   Work work = Prepare(std::move(request));
   if (work.commands.empty()) return done(Conclude(std::move(work), {}));
@@ -177,9 +177,8 @@ void ForwardReceiver::Propose(ForwardRequest request, const GroupReplica& replic
   };
   if (is_system)
     return ProposeBatch(*replica.group, std::move(commands), trace, std::move(conclude));
-  if (is_coordinated)
-    return routing_.coordinator->Submit(std::move(commands), deadline, std::move(conclude));
-  replica.gate->Propose(std::move(commands), trace, deadline, std::move(conclude), may_skip_log);
+  routing_.Propose(kind, replica, std::move(commands), trace, deadline, std::move(conclude),
+                   may_skip_log);
 }
 
 void ForwardReceiver::Read(const ForwardRequest& request, Done done) {

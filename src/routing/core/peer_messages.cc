@@ -226,7 +226,7 @@ Result<PeerRequest> DecodePeerRequest(std::string_view bytes) {
     return MakeError(ErrorCode::kCorruption,
                      "forwarded request: RESP version " + std::to_string(message.resp_version()));
   }
-  if (message.kind() > static_cast<std::uint32_t>(ForwardKind::kCoordinated)) {
+  if (message.kind() > static_cast<std::uint32_t>(ForwardKind::kOrder)) {
     return MakeError(ErrorCode::kCorruption, "forwarded request: unknown kind");
   }
   if (message.commands().empty()) {

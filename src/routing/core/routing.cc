@@ -5,6 +5,7 @@
 
 #include "seshat/replica/proposal_batch.h"
 #include "seshat/resp/outcome_replies.h"
+#include "seshat/routing/proposal_gate.h"
 
 namespace seshat {
 namespace {
@@ -38,6 +39,29 @@ Result<Reply> SystemResultOf(const ForwardReply& reply) {
 }
 
 }  // namespace
+
+void Routing::Propose(ForwardKind kind, const GroupReplica& replica,
+                      std::vector<std::string> commands, const TraceContext& trace,
+                      MonotonicTime deadline,
+                      UniqueFunction<void(std::vector<CommandOutcome>)> done,
+                      bool may_skip_log) const {
+  if (kind == ForwardKind::kCoordinated) {
+    return coordinator->Submit(std::move(commands), deadline, std::move(done));
+  }
+  if (kind != ForwardKind::kOrder) {
+    return replica.gate->Propose(std::move(commands), trace, deadline, std::move(done),
+                                 may_skip_log);
+  }
+  auto start = [gate = replica.gate, commands = std::move(commands), deadline,
+                done = std::move(done)](Credit turn) mutable {
+    gate->Propose(std::move(commands), {}, deadline,
+                  [turn = std::move(turn), done = std::move(done)](auto outcomes) mutable {
+                    std::exchange(turn, {});
+                    done(std::move(outcomes));
+                  });
+  };
+  order_turns->Acquire({.commands = 1}, kNever, std::move(start));
+}
 
 void Routing::Forward(NodeId to, std::string request, MonotonicTime deadline,
                       UniqueFunction<void(ForwardReply)> done) const {

@@ -74,7 +74,8 @@ Future<CallResult<Reply>> ShardCalls::Request(GroupId group, ForwardKind kind,
 Future<CallResult<Reply>> ShardCalls::Step(GroupId group, const v1::ShardStep& step,
                                            bool needs_room) const {
   const std::string bytes = step.SerializeAsString();
-  return Request(group, needs_room ? ForwardKind::kWrites : ForwardKind::kUpkeep,
+  const ForwardKind kind = needs_room ? ForwardKind::kWrites : ForwardKind::kUpkeep;
+  return Request(group, step.has_order() ? ForwardKind::kOrder : kind,
                  std::array{kShardStep, std::string_view(bytes)});
 }
 

@@ -179,6 +179,7 @@ bool WriteStage::ServeHere() {
     }
     return true;
   }
+  if (JoinBundle()) return true;
   if (!LeadsHere()) return false;
   if (const auto refusal = kind_ == ForwardKind::kWrites ? SpaceRefusal(env()) : std::nullopt) {
     RefuseGrowth(env().options.node, *refusal);
@@ -193,14 +194,43 @@ bool WriteStage::ServeHere() {
   for (const Open& open : open_) commands.push_back(open.command);
   UniqueFunction<void(std::vector<CommandOutcome>)> on_outcomes =
       std::bind_front(&WriteStage::OnOutcomes, Share(this));
-  auto done = lane().Bind(AwaitReplica(std::move(on_outcomes)));
-  if (is_coordinated()) {
-    routing().coordinator->Submit(std::move(commands), deadline(), std::move(done));
-  } else {
-    route().replica.gate->Propose(std::move(commands), trace(), deadline(), std::move(done),
-                                  MaySkipLog());
-  }
+  routing().Propose(kind_, route().replica, std::move(commands), trace(), deadline(),
+                    lane().Bind(AwaitReplica(std::move(on_outcomes))), MaySkipLog());
   return true;
+}
+
+bool WriteStage::JoinBundle() {
+  // The shards would not know the numbers by which a client's own writes are told apart.
+  const bool is_plain = first().session == lane().session() && setup().noloop_client == 0;
+  if (!is_coordinated() || std::exchange(has_tried_bundle_, true) || !is_plain ||
+      !keeps_all_replies_ || table().shards().size() == 1) {
+    return false;
+  }
+  const auto unit = std::make_shared<Unit>();
+  const ShardOfSlot shard_of = [&](Slot slot) { return table().ShardOf(slot); };
+  for (const Open& open : open_) {
+    const std::string_view command = std::string_view(open.command).substr(0, open.origin_at);
+    if (!unit->Add(command, shard_of, table().state().limits)) return false;
+  }
+  is_in_flight_ = true;
+  routing().bundler->Submit(unit, room_,
+                            lane().Bind([self = Share(this), unit](const UnitOutcome& outcome) {
+                              self->OnBundled(*unit, outcome);
+                            }));
+  return true;
+}
+
+void WriteStage::OnBundled(const Unit& unit, const UnitOutcome& outcome) {
+  if (has_ended()) return;
+  is_in_flight_ = false;
+  if (outcome.is_refused) return Attempt();
+  is_bundled_ = true;
+  if (outcome.error) return End(*outcome.error);
+  std::optional<std::vector<Reply>> replies = unit.Merge(outcome.replies);
+  if (!replies) return End(OutcomeUnknown("the replies of a shard do not decode"));
+  for (std::size_t i = 0; i < open_.size(); ++i) Answer(open_[i], std::move((*replies)[i]));
+  open_.clear();
+  FinishCoordinated();
 }
 
 Reply WriteStage::RefusedBy(NodeId leader, Reply error) const {
@@ -411,9 +441,13 @@ void WriteStage::PublishAndFinish() {
 void WriteStage::OnFinished() {
   if (!is_coordinated()) return;
   const auto has_run = [](const Stage::Answer& answer) { return !answer.reply.IsError(); };
+  const auto count = static_cast<std::size_t>(std::ranges::count_if(answers_, has_run));
+  if (is_bundled_) {
+    return env().Count("bundled_commands_total",
+                       "Commands of this node's clients that have run in bundles.", count);
+  }
   env().Count("cross_shard_transactions_total",
-              "Commands of this node's clients that the coordinator has run.",
-              static_cast<std::size_t>(std::ranges::count_if(answers_, has_run)));
+              "Commands of this node's clients that the coordinator has run.", count);
 }
 
 void WriteStage::Answer(const Open& open, Reply reply) {

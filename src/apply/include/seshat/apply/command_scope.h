@@ -3,6 +3,8 @@
 #pragma once
 
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "seshat/apply/data_command.h"
 #include "seshat/commands/command_table.h"
@@ -15,6 +17,26 @@ CommandScope ScopeOf(const CommandSpec& spec, Arguments arguments);
 CommandScope ScopeOf(const DataCommand& command, const CommandTable& table);
 // ScopeOf as entries below kFeatureLevelBounded are checked. It is a subset.
 CommandScope ScopeBeforeLevel3(const DataCommand& command);
+
+// What a command touches, as finely as parts are parked.
+// Threads: a value type.
+class TouchedKeys {
+ public:
+  explicit TouchedKeys(SlotSet whole_slots = {}) : whole_slots_(std::move(whole_slots)) {}
+  TouchedKeys(const CommandSpec& spec, Arguments arguments) { Add(spec, arguments); }
+  TouchedKeys(const DataCommand& command, const CommandTable& table) { Add(command, table); }
+
+  bool IsOne() const;
+  bool Meet(const ParkedPart& part) const;
+  bool AreParkedIn(const SharedList<ParkedPart>& parts) const;
+
+ private:
+  void Add(const CommandSpec& spec, Arguments arguments);
+  void Add(const DataCommand& command, const CommandTable& table);
+
+  std::vector<KeyMark> keys_;
+  SlotSet whole_slots_;
+};
 
 // Calls `visit` with a client's command, or with each one of a transaction.
 template <typename Visit>

@@ -1,5 +1,6 @@
 // ReadHints: whether a read may skip the row `applied`. It has to look there while the places
-// of databases change, while expiry is held, or when one of its slots is foreign or locked.
+// of databases change, while expiry is held, or when one of its slots is foreign or locked, or
+// one of its keys is parked.
 #pragma once
 
 #include <array>
@@ -18,7 +19,7 @@ namespace seshat {
 // Threads: thread-safe.
 class ReadHints {
  public:
-  ReadHints() { SetPlaces({}); }
+  ReadHints();
 
   // --- For readers. What was read while version() did not change was read as the hints said.
 
@@ -48,9 +49,19 @@ class ReadHints {
 
  private:
   using PlaceWords = std::array<std::uint64_t, 2>;
+  // The reads that have to look.
+  struct Lookups {
+    SlotSet slots = {};
+    SharedList<ParkedPart> parts = {};
+    SharedList<ParkedPart> next_parts = {};  // of the batch that is being written
+
+    bool operator==(const Lookups&) const = default;
+  };
+
+  static Lookups LookupsOf(const AppliedState& applied);
 
   void SetPlaces(const DatabasePlaces& places);
-  void Set(SlotSet slots) SESHAT_REQUIRES(mutex_);
+  void Set(Lookups lookups) SESHAT_REQUIRES(mutex_);
 
   std::atomic<std::uint64_t> version_{0};
   std::array<std::atomic<std::uint64_t>, 2> places_{};
@@ -59,9 +70,8 @@ class ReadHints {
   std::uint64_t clock_correction_ = 0;  // the applier's
   std::atomic<std::uint64_t> command_bytes_max_{0};
   std::atomic<bool> is_closed_{false};
-  std::atomic<bool> has_slots_{false};
-  // Reads of these have to look.
-  LockedPointer<std::shared_ptr<const SlotSet>> slots_{std::make_shared<const SlotSet>()};
+  std::atomic<bool> has_lookups_{false};
+  LockedPointer<std::shared_ptr<const Lookups>> lookups_;
 
   Mutex mutex_;
   bool expects_snapshot_ SESHAT_GUARDED_BY(mutex_) = false;

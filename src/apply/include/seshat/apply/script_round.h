@@ -157,6 +157,9 @@ class ScriptRound {
   // Pre: no budget is set.
   void KeepReply(const CommandOrigin& origin, std::string_view kept);
   void InterruptIfAbandoned();
+  // The arguments are those of TouchedKeys.
+  template <typename... Command>
+  void InterruptIfParked(const Command&... command);
   void ListReads(const CommandSpec& spec, Arguments arguments);
   const Reply& Refuse(OverBudget& over);
   // One of RoundCommands.

@@ -42,6 +42,8 @@ enum class CommandFlag : std::uint32_t {
   kNoAsyncLoading = 1 << 15,
 
   // Seshat's own; COMMAND does not show them.
+  kSmallReply = 1 << 21,    // a write whose reply never contains stored data
+  kBoundedWork = 1 << 22,   // a write whose work does not grow with the size of a collection
   kAudited = 1 << 23,       // each call leaves a line in the audit log
   kAlone = 1 << 24,         // begins when all earlier commands of its connection are answered, and
                             // later ones wait for it
@@ -134,6 +136,9 @@ enum class Merge {
   kPerKey,       // each shard gets its own keys, and the items return to the order of the keys
 };
 
+// How the replies combine, for a command that can run as one command per key.
+enum class Split { kNone, kAllOk, kSum, kConcatenate };
+
 // What is special about a command on keys. The functions get arguments that fit the arity, but are
 // otherwise not validated. They do not throw.
 struct DataPolicy {
@@ -144,6 +149,7 @@ struct DataPolicy {
   // A read that locks do not reject: it waits for the earlier locks on these slots.
   SlotSet (*awaited_slots)(Arguments) = nullptr;
   Merge merge = Merge::kNone;
+  Split split = Split::kNone;
   // The keys that log entries below kFeatureLevelBounded are checked by, if they differ.
   KeyFinder keys_before_level3 = nullptr;
   // What else differs below that level: the arity (0: the same), and whether scripts may call it.

@@ -42,12 +42,12 @@ class Batch {
   bool has_logged() const { return has_logged_; }
 
  private:
-  // One transaction. `waits`: for the locks of others.
-  Future<CallStatus> Attempt(bool waits);
+  // One transaction.
+  Future<CallStatus> Attempt();
   // After a permanent failure: leaves the second half of the commands to later batches, until the
   // one that causes it is alone and gets the error. False: no command can have caused it.
   bool Isolate(const CallFailure& failure);
-  Future<CallStatus> Lock(const CommandScope& scope, bool waits);
+  Future<CallStatus> Lock(CommandScope scope);
   // Fetches what the commands name. The first time, shards also compare the watched keys.
   Future<CallStatus> Prepare(bool is_first);
   Future<CallStatus> Run();
@@ -78,6 +78,8 @@ class Batch {
   bool has_logged_ = false;
 
   // Of this attempt.
+  bool waits_ = false;  // for the locks of others and for parts; otherwise it overtakes parts
+  Credit order_turns_;  // while it overtakes
   std::optional<ShardReader> reader_;
   std::optional<ShardTransaction> transaction_;
   std::optional<BatchRun> run_;

@@ -11,6 +11,7 @@
 
 #include "seshat/cross_shard/batch.h"
 #include "seshat/cross_shard/obstacles.h"
+#include "seshat/cross_shard/step_timeout.h"
 #include "seshat/routing/batch_delay.h"
 
 namespace seshat {
@@ -66,7 +67,7 @@ class Coordinator final : public CommandCoordinator,
   BatchDelay delay_;
   std::atomic<bool> is_busy_{false};
   bool is_timer_armed_ = false;
-  Duration timeout_;                      // for the steps of the next batch
+  StepTimeout timeout_;                   // for the steps of the next batch
   std::vector<TransactionId> delivered_;  // decisions that the home has yet to forget
 };
 

@@ -35,6 +35,8 @@ class Obstacles : public std::enable_shared_from_this<Obstacles> {
   // Adds the shards whose replica here knows no leader.
   void AddLeaderless();
 
+  // Whether the shard does not answer, or refuses what `grows`.
+  bool IsDown(GroupId shard, bool grows) const;
   // Null: there is none.
   const Obstacle* Find(const BatchCommand& command) const;
   AvoidedSlots Avoided() const;

@@ -7,6 +7,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 
 #include "seshat/routing/shard_calls.h"
 #include "seshat/v1/shard.pb.h"
@@ -14,6 +15,8 @@
 namespace seshat {
 
 v1::ShardStep StepOf(const TransactionId& id);
+// Adds those of `orders` that name `shard`.
+void AddOrders(v1::ShardStep& step, std::span<const BundleOrder> orders, GroupId shard);
 // Whether the reply to a step is neither an error nor a refusal.
 inline bool IsAccepted(const Reply& reply) {
   return !reply.IsError() && reply != Reply::Integer(0);
@@ -46,6 +49,9 @@ class ShardTransaction {
 
   const TransactionId& id() const { return id_; }
 
+  // Before any lock. The locks then run the open orders of `home`, shard 1's state, and overtake
+  // all other parts. The decision is refused if there is a further order. Pre: the id has a term.
+  void Overtake(const ShardState& home) { orders_ = {home.orders, home.order_count}; }
   // Once. It waits for the lock in the first shard, which is the home or a move's source. It waits
   // in the others too if `waits`, and otherwise fails if it would have to.
   Future<CallStatus> Lock(ShardScopes scopes, bool waits);
@@ -86,6 +92,11 @@ class ShardTransaction {
   const BatchTerms batch_;
   const TransactionId id_;
   const bool needs_room_;
+  struct KnownOrders {
+    SharedList<BundleOrder> open;
+    std::uint64_t count = 0;
+  };
+  std::optional<KnownOrders> orders_;  // set: it overtakes
   MonotonicTime waits_until_;
   ShardScopes scopes_;
   bool locks_everything_ = false;

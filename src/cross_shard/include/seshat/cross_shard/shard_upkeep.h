@@ -1,6 +1,6 @@
-// ShardUpkeep: ends transactions whose coordinator has gone. For the shards that this node leads it
-// also moves slots and corrects clocks as the shard map says, and removes leftover keys and
-// garbage. Source: docs/design.md#shards.
+// ShardUpkeep: ends transactions and bundles whose node has gone. For the shards that this node
+// leads it also moves slots and corrects clocks as the shard map says, and removes leftover keys
+// and garbage. Source: docs/design.md#shards.
 #pragma once
 
 #include <map>
@@ -23,8 +23,14 @@ class ShardUpkeep : public std::enable_shared_from_this<ShardUpkeep> {
   void Start();
 
  private:
-  // A lock or a decision, and the shard that has it.
-  using Leftover = std::pair<GroupId, TransactionId>;
+  // A lock, a decision, a part or an order, and the shard that has it.
+  struct Leftover {
+    GroupId shard = {};
+    TransactionId id = {};
+    bool is_bundle = false;
+
+    auto operator<=>(const Leftover&) const = default;
+  };
   // Each kind runs beside the others, so that a stuck move holds up neither.
   enum class Work { kMove, kCancel, kClock, kGarbage };
   enum class CoordinatorAnswer { kOpen, kClosed, kNone };

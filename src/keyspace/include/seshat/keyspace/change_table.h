@@ -42,8 +42,8 @@ class ChangeTable {
   // Never ahead of the store, nor behind an index that is published as applied.
   std::shared_ptr<const AppliedState> applied() const { return applied_.Load(); }
   // Whether `reads` were current at all times from when they were made until `shard`, and no other
-  // transaction than `holder` can have decided to change them. `now` is the shard's time.
-  // Pre: `shard` was loaded from this replica before the call.
+  // transaction than `holder`, nor any bundle, can have decided to change them. `now` is the
+  // shard's time. Pre: `shard` was loaded from this replica before the call.
   Validity Validate(const ReadSet& reads, const ShardState& shard, UnixMillis now,
                     const TransactionId& holder = {}) const;
   // Whether the store may have a snapshot whose changes Validate does not know yet.

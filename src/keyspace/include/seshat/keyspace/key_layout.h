@@ -94,6 +94,10 @@ inline constexpr std::string_view kDecisionRowPrefix{
 inline constexpr std::string_view kFenceRowKey{
     "\xff\xff"
     "fence"};
+// Followed by the id of a bundle: the commands of its parked part, and their replies so far.
+inline constexpr std::string_view kPartRowPrefix{
+    "\xff\xff"
+    "part"};
 // The trees that open transactions have sent ahead of their decisions (message StagedTrees).
 inline constexpr std::string_view kStagedRowKey{
     "\xff\xff"

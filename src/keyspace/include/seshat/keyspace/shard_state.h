@@ -11,12 +11,15 @@
 #include <vector>
 
 #include "seshat/base/ids.h"
+#include "seshat/base/shared_list.h"
 #include "seshat/base/slot_set.h"
+#include "seshat/base/time.h"
 #include "seshat/resp/outcome_replies.h"
 
 namespace seshat {
 
 namespace v1 {
+class BundleOrder;
 class SlotLock;
 class TransactionId;
 }  // namespace v1
@@ -59,8 +62,43 @@ struct SlotLock {
   TransactionId holder = {};
   CommandScope scope = {};
   bool is_alone = false;  // its holder locks no other shard
+  // It holds although keys are parked, and their parts run after it. Otherwise it waits for the
+  // parts in its slots, and no further ones are parked there.
+  bool overtakes = false;
 
   bool operator==(const SlotLock&) const = default;
+};
+
+// Stands for a key in any database: its slot, and then 18 bits of the hash in its row key. Keys
+// that share a mark are parked together. Part of feature level 5.
+using KeyMark = std::uint32_t;
+inline constexpr int kMarkHashBits = 18;
+KeyMark MarkOf(std::string_view key);
+KeyMark MarkOfRow(std::string_view row_key);
+inline Slot SlotOfMark(KeyMark mark) {
+  return Slot(static_cast<std::uint16_t>(mark >> kMarkHashBits));
+}
+
+// What a shard has of a bundle, and has yet to run. Source: docs/design.md#bundles.
+struct ParkedPart {
+  TransactionId bundle = {};
+  std::vector<KeyMark> keys = {};            // ascending
+  std::vector<KeyMark> exclusive_keys = {};  // those among them that no other unit may park
+  std::uint32_t pieces_run = 0;              // not 0: it has stopped halfway
+
+  bool Has(KeyMark key) const;
+  bool Overlaps(const SlotSet& slots) const;
+  bool operator==(const ParkedPart&) const = default;
+};
+
+// Shard 1's decision that a bundle takes effect, after those of all earlier orders.
+struct BundleOrder {
+  TransactionId bundle = {};
+  std::vector<GroupId> shards = {};          // that have parked a part; ascending
+  std::vector<std::uint32_t> left_out = {};  // units that do not run; ascending
+  UnixMillis time = {};                      // of all its commands
+
+  bool operator==(const BundleOrder&) const = default;
 };
 
 // A part of the row `applied`.
@@ -73,12 +111,20 @@ struct ShardState {
   TransactionId importing = {};               // who may write keys into foreign slots
   std::uint64_t last_move = 0;                // the newest move that has changed `foreign`
   std::uint64_t canceled_move = 0;  // no slots are handed over for this move or an earlier one
+  SharedList<ParkedPart> parts = {};
+  // Only in shard 1.
+  SharedList<BundleOrder> orders = {};  // that some shard may have yet to run; oldest first
+  std::uint64_t order_count = 0;        // of all that there have been
 
-  bool TakesEverything() const { return foreign.empty() && locks.empty(); }
+  bool TakesEverything() const { return foreign.empty() && locks.empty() && parts.empty(); }
+  bool IsParked(KeyMark key) const;
+  bool HasParkedKeysIn(const SlotSet& slots) const;
+  // Null: it has none.
+  const ParkedPart* PartOf(const TransactionId& bundle) const;
   SlotSet ForeignOrLocked() const;
   // The slots of the locks that hold, except that of `holder`.
   SlotSet LockedByOthers(const TransactionId& holder) const;
-  // Nothing: the command may run.
+  // Nothing: the command may run, unless one of its keys is parked.
   std::optional<TurnedAway> Check(const CommandScope& scope) const;
   // Null: it has none.
   const SlotLock* LockOf(const TransactionId& holder) const;
@@ -100,11 +146,14 @@ inline constexpr std::string_view kAwaitLocks = "seshat.awaitlocks";
 inline constexpr std::string_view kReadPart = "seshat.readpart";
 
 std::string DecisionRowKey(const TransactionId& id);
+std::string PartRowKey(const TransactionId& bundle);
 
 v1::TransactionId ToProto(const TransactionId& id);
 TransactionId FromProto(const v1::TransactionId& id);
 v1::SlotLock ToProto(const SlotLock& lock);
 // Nothing: it is malformed.
 std::optional<SlotLock> FromProto(const v1::SlotLock& lock);
+v1::BundleOrder ToProto(const BundleOrder& order);
+BundleOrder FromProto(const v1::BundleOrder& order);
 
 }  // namespace seshat

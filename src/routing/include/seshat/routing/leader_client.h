@@ -82,7 +82,9 @@ class LeaderClient {
   void EndRequest();
   bool has_ended() const { return has_ended_; }
 
-  // After an attempt that did not finish the request, one of these.
+  // After an attempt that did not finish the request, one of these. `credit` is from the window of
+  // the node that `hint_` names.
+  void Attempt(Credit credit = {});
   void FollowHint(NodeId asked, NodeId hint);
   virtual void WaitForLeader();
   virtual void WaitForRoom(const Error& why);
@@ -108,8 +110,6 @@ class LeaderClient {
   void OnLate(MonotonicTime now);
   void Retry();
 
-  // `credit` is from the window of the node that `hint_` names.
-  void Attempt(Credit credit = {});
   NodeId ChooseNode();
   void Call(NodeId to, Credit credit);
   void OnCredit(Credit credit);

@@ -6,12 +6,13 @@
 #include <set>
 #include <string>
 
+#include "seshat/base/check.h"
 #include "seshat/base/mutex.h"
 #include "seshat/keyspace/shard_state.h"
 
 namespace seshat {
 
-// There is at most one for each client and each move of slots, and a batch.
+// There is at most one for each client and each move of slots, a batch, and a few bundles.
 // Threads: thread-safe.
 class OpenTransactions {
  public:
@@ -22,6 +23,12 @@ class OpenTransactions {
     const TransactionId id{node_, session_, ++last_number_, home, term};
     names_.insert(NameOf(id));
     return id;
+  }
+  // For a bundle, whose id has the session and a number of its lane.
+  void Add(const TransactionId& id) SESHAT_EXCLUDES(mutex_) {
+    SESHAT_CHECK(id.session != session_);
+    const MutexLock lock(mutex_);
+    names_.insert(NameOf(id));
   }
   void End(const TransactionId& id) SESHAT_EXCLUDES(mutex_) {
     const MutexLock lock(mutex_);

@@ -28,6 +28,7 @@ enum class ForwardKind {
   kUpkeep = 1,       // writes that end what is under way: also a nearly full disk takes them
   kReads = 2,        // to any replica, from a node that has none. An empty reply: it needs the log
   kCoordinated = 4,  // to shard 1, for its leader's Coordinator
+  kOrder = 5,        // as kUpkeep, but it waits for a turn (Routing::order_turns). Level 5
 };
 
 // The requests with messages that a node has broadcast (MissedMessages).

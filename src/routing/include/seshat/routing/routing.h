@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "seshat/apply/bundled_commands.h"
 #include "seshat/clients/environment.h"
 #include "seshat/clients/local_clients.h"
 #include "seshat/clients/message_copies.h"
@@ -63,10 +64,29 @@ class CommandCoordinator {
                       UniqueFunction<void(std::vector<CommandOutcome>)> done) = 0;
 };
 
+// What has become of a unit of a bundle.
+struct UnitOutcome {
+  bool is_refused = false;                // it never runs; the coordinator may take its commands
+  std::optional<Reply> error = {};        // for all its commands; it says whether they are applied
+  std::vector<std::string> replies = {};  // otherwise, for Unit::Merge
+};
+
+// Where the stages across shards go that need no coordinator (Bundler).
+// Threads: thread-safe.
+class UnitBundler {
+ public:
+  virtual ~UnitBundler() = default;
+
+  // `room` is reserved for the unit's replies.
+  virtual void Submit(std::shared_ptr<const Unit> unit, std::size_t room,
+                      UniqueFunction<void(UnitOutcome)> done) = 0;
+};
+
 // Threads: thread-safe. Callbacks run inside the call or on any thread.
 // Lifetime: requests in flight share it, so it may outlive the Service.
 struct Routing : std::enable_shared_from_this<Routing> {
   static constexpr Duration kQuestionTimeout = std::chrono::seconds(1);
+  static constexpr CreditAmount kAllOrderTurns{.commands = 1024};
 
   Routing(std::shared_ptr<Environment> environment, std::shared_ptr<LocalClients> local_clients)
       : env(*environment),
@@ -74,6 +94,11 @@ struct Routing : std::enable_shared_from_this<Routing> {
         env_(std::move(environment)),
         clients_(std::move(local_clients)) {}
 
+  // Gives commands to the log or the coordinator of a shard that this node leads, as `kind` says.
+  // The other arguments are those of ProposalGate::Propose.
+  void Propose(ForwardKind kind, const GroupReplica& replica, std::vector<std::string> commands,
+               const TraceContext& trace, MonotonicTime deadline,
+               UniqueFunction<void(std::vector<CommandOutcome>)> done, bool may_skip_log) const;
   // Sends a request once. A failure of the transport becomes the status that means the same.
   void Forward(NodeId to, std::string request, MonotonicTime deadline,
                UniqueFunction<void(ForwardReply)> done) const;
@@ -118,6 +143,10 @@ struct Routing : std::enable_shared_from_this<Routing> {
   std::atomic<std::size_t> writes_in_flight{0};  // stages of clients
   std::shared_ptr<ShardEvents> events;           // set before the first request
   CommandCoordinator* coordinator = nullptr;     // likewise; the Service owns it
+  UnitBundler* bundler = nullptr;                // likewise
+  // On the leader of shard 1, each order takes one, and a batch that overtakes takes all. Without
+  // this, nearly every such batch would be refused.
+  const std::shared_ptr<CreditQueue> order_turns = std::make_shared<CreditQueue>(kAllOrderTurns);
 };
 
 }  // namespace seshat

@@ -48,7 +48,8 @@ class ShardCalls {
   Future<Reply> Call(GroupId group, ForwardKind kind, Arguments arguments, int database = 0) const;
   // The same as a part of a protocol.
   Future<CallResult<Reply>> Request(GroupId group, ForwardKind kind, Arguments arguments) const;
-  // A leader whose disk is nearly full refuses it only if it `needs_room`.
+  // A leader whose disk is nearly full refuses it only if it `needs_room`. An order waits for its
+  // turn.
   Future<CallResult<Reply>> Step(GroupId group, const v1::ShardStep& step,
                                  bool needs_room = false) const;
   // Adds the reply to a read to `memory`, as Call does.

@@ -1,7 +1,7 @@
 // WriteStage: writes on their way through the log: proposed here if this node leads their group,
 // else forwarded to the node that does, in one hop; parked while nobody does. Commands across
-// shards go the same way to the leader of shard 1, whose coordinator takes them in the place of its
-// log.
+// shards join a bundle of this node if they can. Otherwise they go the same way to the leader of
+// shard 1, whose coordinator takes them in the place of its log.
 //
 // A write whose outcome is not known is sent again: its session and number make it count once, and
 // bring back the reply of the first time. The stage reserves room for its replies first, and the
@@ -92,6 +92,9 @@ class WriteStage final : public Stage, private LeaderClient {
   MonotonicTime deadline() const override { return deadline_; }
   void OnDeadline() override;
 
+  // Hands a stage across shards to this node's bundler. False: it needs the coordinator.
+  bool JoinBundle();
+  void OnBundled(const Unit& unit, const UnitOutcome& outcome);
   // Sets `room_`, and tells the commands. False: the client has to wait for memory.
   bool ReserveRoom();
   // The shard has turned the command away, because its reply of `bytes` did not fit.
@@ -144,6 +147,8 @@ class WriteStage final : public Stage, private LeaderClient {
   std::size_t open_bytes_ = 0;
   MonotonicTime deadline_ = started_at() + env().options.request_timeout;
   bool is_in_flight_ = false;  // proposed or forwarded
+  bool has_tried_bundle_ = false;
+  bool is_bundled_ = false;
   bool has_forwarded_scripts_ = false;
   bool awaits_delivery_ = false;
   bool runs_scripts_ = false;

@@ -28,6 +28,7 @@
 
 namespace seshat {
 
+class Bundler;
 class Coordinator;
 class CredentialSync;
 struct Environment;
@@ -165,8 +166,9 @@ class Service final : public RequestHandlerFactory, public ShardHost {
   std::shared_ptr<Subsystems> node_;           // immutable after the constructor
   std::shared_ptr<ForwardReceiver> forwards_;  // likewise
   std::shared_ptr<Coordinator> coordinator_;   // likewise
-  std::shared_ptr<ShardUpkeep> upkeep_;        // likewise
-  std::shared_ptr<KeyScanner> scanner_;        // likewise
+  std::shared_ptr<Bundler> bundler_;
+  std::shared_ptr<ShardUpkeep> upkeep_;  // likewise
+  std::shared_ptr<KeyScanner> scanner_;  // likewise
   std::shared_ptr<IoLane> peer_lane_;
   std::shared_ptr<RedirectedInvalidations> redirects_;
   std::shared_ptr<CredentialSync> credentials_;  // likewise

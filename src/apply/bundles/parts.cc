@@ -1,0 +1,299 @@
+// A part's row has its units with their length, and then the replies of the pieces that have run.
+#include <algorithm>
+#include <functional>
+#include <optional>
+#include <ranges>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "bundles/bundle_steps.h"
+#include "command_runs.h"
+#include "replies/kept_reply.h"
+#include "replies/sessions.h"
+#include "seshat/apply/bundled_commands.h"
+#include "seshat/apply/command_scope.h"
+#include "seshat/apply/data_command_table.h"
+#include "seshat/apply/pipelined_commands.h"
+#include "seshat/apply/reply_delivery.h"
+#include "seshat/base/wire_format.h"
+#include "shard_writes.h"
+#include "waiting/waiting_clients.h"
+
+namespace seshat {
+namespace {
+
+// All of these are part of feature level 5.
+constexpr std::size_t kParkedPartsMax = 1024;
+// The replies of reads are measured when they are parked. So that they cannot grow by much before
+// they run, the keys of a larger write are parked by nobody else.
+constexpr std::size_t kSharedWriteBytesMax = 16 << 10;
+// If they have grown to this size anyway, the part's remaining reads fail.
+constexpr std::size_t kPartReplyBytesMax = 64 << 20;
+// Of one step: the memory of its commands, and this many bytes for each step of their budgets.
+constexpr std::uint64_t kRunCostMax = 32 << 20;
+constexpr std::uint64_t kCostOfBudgetStep = 32;
+
+struct Piece {
+  std::uint32_t unit = 0;
+  PieceKind kind = PieceKind::kWhole;
+  std::string_view command = {};
+};
+
+// Nothing: they are malformed.
+std::optional<std::vector<Piece>> PiecesOf(std::string_view units) {
+  std::vector<Piece> pieces;
+  while (!units.empty()) {
+    std::uint64_t unit = 0;
+    std::string_view share;
+    if (!TakeVarint(units, unit) || !TakeWithLength(units, share)) return std::nullopt;
+    while (!share.empty()) {
+      Piece& piece = pieces.emplace_back(unit, static_cast<PieceKind>(share.front()));
+      share.remove_prefix(1);
+      if (!TakeWithLength(share, piece.command)) return std::nullopt;
+    }
+  }
+  return pieces;
+}
+
+template <typename Function>
+void EditPart(Keyspace& rows, const TransactionId& bundle, const Function& edit) {
+  rows.applied().shard.parts.Edit([&](std::vector<ParkedPart>& parts) {
+    edit(parts, std::ranges::find(parts, bundle, &ParkedPart::bundle));
+  });
+}
+
+// Decides which units of a part the shard takes, and collects their keys.
+class PartBuilder {
+ public:
+  PartBuilder(Transaction& txn, const TransactionId& bundle) : txn_(txn), part_{.bundle = bundle} {}
+
+  // Gives the room for the replies of the unit's reads. Nothing: it is refused.
+  std::optional<std::size_t> AddUnit(std::span<const Piece> pieces) {
+    const std::size_t keys = part_.keys.size();
+    const std::size_t exclusive_keys = part_.exclusive_keys.size();
+    room_ = 0;
+    if (std::ranges::all_of(pieces, std::bind_front(&PartBuilder::AddPiece, this))) return room_;
+    part_.keys.resize(keys);
+    part_.exclusive_keys.resize(exclusive_keys);
+    return std::nullopt;
+  }
+
+  ParkedPart Take() && {
+    std::ranges::sort(part_.keys);
+    part_.keys.erase(std::ranges::unique(part_.keys).begin(), part_.keys.end());
+    return std::move(part_);
+  }
+
+ private:
+  bool AddPiece(const Piece& piece) {
+    RequireSound(DecodeDataCommand(piece.command, command_).has_value());
+    const bool is_large = piece.command.size() > kSharedWriteBytesMax;
+    if (command_.kind != DataCommand::Kind::kTransaction) return AddCommand(command_, is_large);
+    RequireSound(command_.watched.empty());
+    DataCommand inner;
+    return std::ranges::all_of(command_.commands, [&](std::string_view bytes) {
+      RequireSound(DecodeDataCommand(bytes, inner).has_value());
+      return AddCommand(inner, is_large);
+    });
+  }
+
+  bool AddCommand(const DataCommand& command, bool is_large) {
+    RequireSound(command.kind == DataCommand::Kind::kClient);
+    const CommandSpec* const spec = DataCommandTable().Resolve(command.arguments).value_or(nullptr);
+    RequireSound(spec != nullptr && IsCommandOfClient(*spec));
+    for (const std::string_view key : KeysOf(*spec, command.arguments)) {
+      if (!AddKey(MarkOf(key), is_large && spec->IsWrite())) return false;
+      // Such a client is not served while a key of it is parked, and could starve.
+      if (spec->IsWrite() && IsAwaitedWithOtherKeys(txn_.rows(), command.database, key))
+        return false;
+    }
+    return spec->IsWrite() || MeasureRead(*spec, command);
+  }
+
+  bool AddKey(KeyMark key, bool is_exclusive) {
+    const ShardState& shard = txn_.rows().applied().shard;
+    const Slot slot = SlotOfMark(key);
+    const auto forbids = [&](const SlotLock& lock) {
+      return !lock.overtakes && lock.scope.slots.Contains(slot);
+    };
+    const auto excludes = [&](const ParkedPart& part) {
+      return std::ranges::contains(is_exclusive ? part.keys : part.exclusive_keys, key);
+    };
+    if (shard.foreign.Contains(slot) || std::ranges::any_of(shard.locks, forbids) ||
+        std::ranges::any_of(shard.parts, excludes) || excludes(part_)) {
+      return false;
+    }
+    part_.keys.push_back(key);
+    if (is_exclusive) part_.exclusive_keys.push_back(key);
+    return true;
+  }
+
+  // False: it is too large for the log, or would change something.
+  bool MeasureRead(const CommandSpec& spec, const DataCommand& command) {
+    Keyspace& rows = txn_.rows();
+    rows.SetBudget(BoundedReadBudget());
+    bool fits = true;
+    try {
+      Transaction read(rows, {.database = command.database,
+                              .now = txn_.now(),
+                              .limits = txn_.limits(),
+                              .due_is_gone = true});
+      const std::size_t room = RoomOf(spec.run(read, command.arguments));
+      if (room > kSmallReplyBytesMax) room_ += room;
+    } catch (const CommandError&) {  // NOLINT(bugprone-empty-catch): its reply is small
+    } catch (const OverBudget&) {
+      fits = false;
+    } catch (const NeedsLog&) {
+      fits = false;
+    } catch (const KeyDue&) {
+      fits = false;
+    }
+    rows.SetBudget({});
+    return fits;
+  }
+
+  Transaction& txn_;
+  ParkedPart part_;  // its keys are not sorted yet
+  DataCommand command_;
+  std::size_t room_ = 0;
+};
+
+// Runs parts within the bounds of one step.
+class PartRunner {
+ public:
+  explicit PartRunner(Transaction& txn) : txn_(txn), rows_(txn.rows()) {}
+
+  // False: it has paused.
+  bool Run(const BundleOrder& order, std::uint32_t pieces_run) {
+    const std::string row_key = PartRowKey(order.bundle);
+    const std::string row = rows_.Find(row_key).bytes;
+    std::string_view rest = row;
+    std::string_view units;
+    std::optional<std::vector<Piece>> pieces;
+    if (TakeWithLength(rest, units)) pieces = PiecesOf(units);
+    if (!pieces) ThrowMalformedRow(row_key);
+    std::erase_if(*pieces, [&](const Piece& piece) {
+      return std::ranges::binary_search(order.left_out, piece.unit);
+    });
+    std::string replies(rest);
+    pieces_run += RunPieces(std::span(*pieces).subspan(pieces_run), order.time, replies);
+    if (pieces_run < pieces->size()) {
+      rows_.Edit(rows_.Find(row_key)).append(replies, rest.size());
+      EditPart(rows_, order.bundle, [&](auto&, auto part) { part->pieces_run = pieces_run; });
+      return false;
+    }
+    KeptReplies(rows_, order.bundle.session)
+        .Keep({.session = order.bundle.session, .number = order.bundle.number + 1},
+              EncodeKept(Reply::Bulk(std::move(replies)), kFeatureLevelKeptReplies));
+    DropPart(rows_, order.bundle);
+    ServeWaitingClients(rows_, {.entry_time = std::max(order.time, txn_.now()),
+                                .limits = txn_.limits()});
+    return true;
+  }
+
+ private:
+  // Returns how many it has run.
+  std::uint32_t RunPieces(std::span<const Piece> pieces, UnixMillis time, std::string& replies) {
+    const ApplyOptions options{.entry_time = time, .limits = txn_.limits()};
+    RowReadAhead ahead(pieces.size(), [&](const DiskWait& /*wait*/, std::size_t i) {
+      DataCommand command;
+      DecodeOrThrow(pieces[i].command, command);
+      if (command.arguments.size() < 2) return std::string(kAppliedRowKey);  // which is in memory
+      return ValueRowKey(RowKind::kValue, txn_.PlaceOf(command.database), command.arguments[1]);
+    });
+    std::uint32_t count = 0;
+    for (; count < pieces.size() && cost_ < kRunCostMax; ++count, ahead.Advance()) {
+      const Piece& piece = pieces[count];
+      if (piece.kind != PieceKind::kFurther) ServeWaitingClients(rows_, options);
+      AppendWithLength(replies, EncodeKept(RunPiece(piece, options, replies.size()),
+                                           kFeatureLevelKeptReplies));
+    }
+    return count;
+  }
+
+  Reply RunPiece(const Piece& piece, const ApplyOptions& options, std::size_t reply_bytes) {
+    DecodeOrThrow(piece.command, command_);
+    const bool must_run = piece.kind != PieceKind::kWhole && SpecOf(command_).IsWrite();
+    const std::uint64_t bytes_max = must_run ? 0 : rows_.applied().command_bytes_max;
+    const std::uint64_t cost_before = std::exchange(cost_, kRunCostMax);  // if it is rolled back
+    rows_.SetBudget({});
+    return RunWithinBudget(rows_, bytes_max, options, [&] {
+      Reply reply = RunDataCommand(command_, rows_, options);
+      rows_.ChargeLastEdit();
+      if (const std::size_t room = RoomOf(reply);
+          bytes_max != 0 && room > kSmallReplyBytesMax && reply_bytes + room > kPartReplyBytesMax) {
+        throw OverBudget{Reply::Error("TRYAGAIN its reply has outgrown its room; not applied")};
+      }
+      cost_ = cost_before + rows_.budget().bytes() + (kCostOfBudgetStep * rows_.budget().steps());
+      return reply;
+    });
+  }
+
+  Transaction& txn_;
+  Keyspace& rows_;
+  DataCommand command_;
+  std::uint64_t cost_ = 0;
+};
+
+}  // namespace
+
+Reply ParkPart(Transaction& txn, const TransactionId& bundle, std::string_view units) {
+  Keyspace& rows = txn.rows();
+  const AppliedState& applied = rows.applied();
+  const std::optional<std::vector<Piece>> pieces = PiecesOf(units);
+  RequireSound(pieces && applied.shard.PartOf(bundle) == nullptr && bundle.session != 0 &&
+               (bundle.session & kClientSession) == 0);
+  // While expiry is held, only the importer may write.
+  if (!rows.AtLevel(kFeatureLevelKeptReplies) || applied.holds_expiry ||
+      applied.shard.parts.size() >= kParkedPartsMax) {
+    return Accepted(false);
+  }
+  v1::ParkReply reply;
+  reply.set_time_ms(txn.now().value);
+  PartBuilder builder(txn, bundle);
+  const auto is_same_unit = [](const Piece& a, const Piece& b) { return a.unit == b.unit; };
+  for (const auto unit : *pieces | std::views::chunk_by(is_same_unit)) {
+    const std::optional<std::size_t> room = builder.AddUnit(unit);
+    if (!room) reply.add_refused(unit.front().unit);
+    if (room.value_or(0) == 0) continue;
+    v1::ParkReply::Room& needed = *reply.add_rooms();
+    needed.set_unit(unit.front().unit);
+    needed.set_bytes(*room);
+  }
+  // The order leaves out the refused units, so they may stay in the row.
+  AppendWithLength(rows.Edit(rows.Find(PartRowKey(bundle))), units);
+  EditPart(rows, bundle, [&](auto& parts, auto) { parts.push_back(std::move(builder).Take()); });
+  return Reply::Bulk(reply.SerializeAsString());
+}
+
+void DropPart(Keyspace& rows, const TransactionId& bundle) {
+  if (rows.applied().shard.PartOf(bundle) == nullptr) return;
+  EditPart(rows, bundle, [](auto& parts, auto part) { parts.erase(part); });
+  rows.Edit(rows.Find(PartRowKey(bundle))).clear();
+  ResumeWaiting(rows);
+}
+
+RunEnd RunParts(Transaction& txn, const v1::ShardStep& step) {
+  PartRunner runner(txn);
+  const ShardState& shard = txn.rows().applied().shard;
+  for (const v1::BundleOrder& order : step.orders()) {
+    const ParkedPart* const part = shard.PartOf(FromProto(order.bundle()));
+    if (part == nullptr) continue;
+    const auto is_in_the_way = [&](const SlotLock& lock) {
+      return lock.overtakes && shard.Holds(lock.holder) && part->Overlaps(lock.scope.slots);
+    };
+    if (std::ranges::any_of(shard.locks, is_in_the_way)) return RunEnd::kLocked;
+    if (!runner.Run(FromProto(order), part->pieces_run)) return RunEnd::kPaused;
+  }
+  return RunEnd::kComplete;
+}
+
+Reply RunPartsAndReply(Transaction& txn, const TransactionId& bundle, const v1::ShardStep& step) {
+  const RunEnd end = RunParts(txn, step);
+  if (end != RunEnd::kComplete) return Reply::Integer(end == RunEnd::kLocked ? 0 : 2);
+  const std::optional<Reply> kept = KeptReplies(txn.rows(), bundle.session).Find(bundle.number + 1);
+  return kept && !kept->IsError() ? *kept : Accepted(true);
+}
+
+}  // namespace seshat

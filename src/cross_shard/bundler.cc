@@ -1,0 +1,134 @@
+#include "seshat/cross_shard/bundler.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "seshat/v1/shard.pb.h"
+
+namespace seshat {
+namespace {
+
+// A bundle takes no further unit once it has so many.
+constexpr std::size_t kBundlePiecesTarget = 8192;
+constexpr std::size_t kBundleBytesTarget = 4 << 20;
+// Well below the age at which ShardUpkeep asks about an order.
+constexpr Duration kCloseDelay = std::chrono::milliseconds(100);
+
+}  // namespace
+
+Bundler::Bundler(ShardCalls calls)
+    : calls_(std::move(calls)), obstacles_(std::make_shared<Obstacles>(calls_, [] {})) {}
+
+void Bundler::Submit(std::shared_ptr<const Unit> unit, std::size_t room,
+                     UniqueFunction<void(UnitOutcome)> done) {
+  calls_.lane().Push([self = shared_from_this(),
+                      queued = BundledUnit{std::move(unit), room, std::move(done)}]() mutable {
+    if (self->delay_.IsActive(self->calls_.Now())) {
+      self->delay_.OnRequest(true);
+    } else {
+      self->delay_.OnLateRequests(1);
+    }
+    self->queue_.push_back(std::move(queued));
+    self->Wake();
+  });
+}
+
+void Bundler::Wake() {
+  if (queue_.empty() || delay_.IsActive(calls_.Now()) || std::exchange(is_serving_, true)) return;
+  // After the units that have arrived in the same turn.
+  calls_.lane().Push([self = shared_from_this()] { self->Serve(); });
+}
+
+Future<CallStatus> Bundler::Serve() {
+  const std::shared_ptr<Bundler> self = shared_from_this();
+  std::vector<BundledUnit> units = TakeUnits();
+  if (const std::size_t count = units.size(); count > 0) {
+    const MonotonicTime begun_at = calls_.Now();
+    delay_.OnSent();
+    // A bundle that is stuck goes on beside the next ones.
+    const CallTimeout timeout(calls_, begun_at + (2 * timeout_.value()));
+    const CallStatus sent = co_await timeout.Watch(Send(std::move(units)));
+    timeout_.Adapt(calls_.Now() - begun_at, sent.has_value(), calls_.env().options);
+    delay_.OnAnswered(count, begun_at, calls_.Now());
+  }
+  is_serving_ = false;
+  if (delay_.IsActive(calls_.Now())) {
+    calls_.lane().PushAt(delay_.until(), [weak = weak_from_this()] {
+      if (const auto alive = weak.lock()) alive->Wake();
+    });
+  }
+  Wake();
+  co_return CallStatus();
+}
+
+std::vector<BundledUnit> Bundler::TakeUnits() {
+  obstacles_->AddLeaderless();
+  // Without shard 1, parked keys would be of no use to anybody until it is back.
+  const bool can_order = !calls_.is_stopping() && !obstacles_->IsDown(kFirstDataGroup, false);
+  const auto is_down = [&](const Unit::Share& share) {
+    return obstacles_->IsDown(share.shard, share.grows);
+  };
+  std::vector<BundledUnit> units;
+  std::size_t pieces = 0;
+  std::size_t bytes = 0;
+  for (; !queue_.empty() && pieces < kBundlePiecesTarget && bytes < kBundleBytesTarget;
+       queue_.pop_front()) {
+    BundledUnit& next = queue_.front();
+    if (!can_order || std::ranges::any_of(next.unit->shares(), is_down)) {
+      next.done({.is_refused = true});
+      continue;
+    }
+    for (const Unit::Share& share : next.unit->shares()) {
+      pieces += share.piece_count;
+      bytes += share.pieces.size();
+    }
+    units.push_back(std::move(next));
+  }
+  return units;
+}
+
+Future<CallStatus> Bundler::Send(std::vector<BundledUnit> units) {
+  const std::shared_ptr<Bundler> self = shared_from_this();
+  Bundle bundle(calls_, std::move(units));
+  ++open_bundles_;
+  calls_.routing().transactions.Add(bundle.id());
+  calls_.env().Count("bundles_total", "Bundles that this node has sent.");
+  ++close_timers_;
+  const std::map<GroupId, CallFailure> failures =
+      co_await bundle.Park(calls_.Now() + timeout_.value());
+  for (const auto& [shard, failure] : failures) obstacles_->Add(shard, failure);
+
+  const std::vector<TransactionId> closed = std::exchange(to_close_, {});
+  const bool has_closed = co_await bundle.Order(closed);
+  if (has_closed) {
+    End(closed);
+  } else {
+    for (const TransactionId& id : closed) CloseLater(id);
+  }
+  const bool has_run = co_await bundle.Run();
+  has_run ? CloseLater(bundle.id()) : End({bundle.id()});
+  co_return failures.empty() ? CallStatus() : std::unexpected(failures.begin()->second);
+}
+
+void Bundler::CloseLater(const TransactionId& bundle) {
+  to_close_.push_back(bundle);
+  auto close = [weak = weak_from_this(), timer = ++close_timers_] {
+    const std::shared_ptr<Bundler> self = weak.lock();
+    if (self == nullptr || timer != self->close_timers_) return;
+    v1::ShardStep step;
+    step.set_close(true);
+    for (const TransactionId& id : self->to_close_) *step.add_closed() = ToProto(id);
+    // If it fails, ShardUpkeep closes them.
+    self->calls_.Step(kFirstDataGroup, step)
+        .Then([self, ids = std::exchange(self->to_close_, {})](const auto&) { self->End(ids); });
+  };
+  calls_.lane().PushAt(calls_.Now() + kCloseDelay, std::move(close));
+}
+
+void Bundler::End(const std::vector<TransactionId>& bundles) {
+  for (const TransactionId& id : bundles) calls_.routing().transactions.End(id);
+  open_bundles_ -= bundles.size();
+}
+
+}  // namespace seshat

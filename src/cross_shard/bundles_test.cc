@@ -1,0 +1,286 @@
+// Bundles: what they take, and how parked keys meet all other commands.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <initializer_list>
+
+#include "seshat/base/wire_format.h"
+#include "shards_fixture.h"
+#include "test_shard.h"
+
+namespace seshat {
+namespace {
+
+using testing::HasSubstr;
+using testing::StartsWith;
+
+class BundlesTest : public ShardsTest {
+ protected:
+  // A bundle of an earlier start of this node. It has one unit.
+  TransactionId Park(const std::vector<Words>& commands) {
+    const TransactionId id{NodeId(1), 99, next_number_ += 2, kFirstDataGroup};
+    parked_at_ = groups_[0]->CurrentStamp();
+    const auto table = node_.service().subsystems().routing->router.Table();
+    Unit unit;
+    for (const Words& command : commands) {
+      EXPECT_TRUE(unit.Add(EncodedCommand(command), [&](Slot slot) { return table->ShardOf(slot); },
+                           {}));
+    }
+    for (const Unit::Share& share : unit.shares()) {
+      v1::ShardStep step = StepOf(id);
+      AppendVarint(*step.mutable_park(), 0);
+      AppendWithLength(*step.mutable_park(), share.pieces);
+      Step(share.shard.value(), step);
+    }
+    return id;
+  }
+  void Order(const TransactionId& id) {
+    v1::ShardStep step = StepOf(id);
+    for (const std::uint64_t shard : {1U, 2U, 3U}) {
+      if (Applied(shard).shard.PartOf(id) != nullptr) step.mutable_order()->add_shards(shard);
+    }
+    step.mutable_order()->set_time_ms(parked_at_.value);
+    Step(1, step);
+  }
+  void RunIn(std::uint64_t shard, const TransactionId& id) {
+    v1::ShardStep step = StepOf(id);
+    step.set_run(true);
+    const AppliedState home = Applied(1);
+    AddOrders(step, home.shard.orders, GroupId(shard));
+    Step(shard, step);
+    node_.loop.Run();
+  }
+  // Parts and open orders.
+  std::size_t Leftovers() {
+    return Applied(1).shard.orders.size() + Applied(1).shard.parts.size() +
+           Applied(2).shard.parts.size() + Applied(3).shard.parts.size();
+  }
+  void AwaitUpkeep() {
+    for (int i = 0; i < 100 && Leftovers() > 0; ++i) Pass(50);
+    ASSERT_EQ(Leftovers(), 0U);
+  }
+  std::uint64_t Orders() { return Applied(1).shard.order_count; }
+
+  // Shard 1 forgets the session of Park. Its clock counts only short gaps in full.
+  void OutlastSession() {
+    for (int i = 0; i < 1300; ++i) {
+      groups_[0]->clock_offset_ms += 1000;
+      other_.Run({"SET", "b", "1"});
+    }
+  }
+
+  std::uint64_t next_number_ = 0;
+  UnixMillis parked_at_;
+};
+
+TEST_F(BundlesTest, APipelineAcrossShardsTakesOneOrderAndKeepsItsSequence) {
+  EXPECT_EQ(client_.Pipeline({{"SET", "a", "1"},
+                              {"INCR", "c"},
+                              {"GET", "a"},
+                              {"INCR", "a"},
+                              {"LPUSH", "a", "x"},
+                              {"MGET", "c", "b", "a"},
+                              {"DEL", "a", "b", "c", "a"}}),
+            "+OK\r\n:1\r\n$1\r\n1\r\n:2\r\n"
+            "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
+            "*3\r\n$1\r\n1\r\n$-1\r\n$1\r\n2\r\n:2\r\n");
+
+  EXPECT_EQ(Orders(), 1U);
+  Pass(100);
+  EXPECT_EQ(Leftovers(), 0U);
+}
+
+TEST_F(BundlesTest, ATransactionIsSplitByKey) {
+  EXPECT_THAT(client_.Pipeline({{"MULTI"},
+                                {"MSET", "a", "1", "c", "2"},
+                                {"INCR", "c"},
+                                {"EXISTS", "a", "b", "c"},
+                                {"EXEC"}}),
+              testing::EndsWith("*3\r\n+OK\r\n:3\r\n:2\r\n"));
+
+  EXPECT_EQ(Orders(), 1U);
+}
+
+TEST_F(BundlesTest, WhatCouldFailInOneShardAloneGoesToTheCoordinator) {
+  const std::string long_key = "{c}" + std::string(kDefaultKeyBytesMax, 'k');
+
+  EXPECT_THAT(client_.Run({"MSET", "a", "1", long_key, "2"}), StartsWith("-ERR key of"));
+  EXPECT_THAT(client_.Run({"MSET", "a", "1", "c", "2", "b"}), StartsWith("-ERR wrong number"));
+  EXPECT_EQ(client_.Pipeline({{"LPOP", "a"}, {"SET", "c", "1", "GET"}, {"SET", "b", "1"}}),
+            "$-1\r\n$-1\r\n+OK\r\n");
+
+  EXPECT_EQ(Orders(), 0U);
+  EXPECT_EQ(client_.Run({"EXISTS", "a"}), ":0\r\n");
+}
+
+TEST_F(BundlesTest, AReadThatDoesNotFitItsRoomLeavesTheBundleAndIsAnsweredWhole) {
+  const std::string value(40'000, 'v');
+  client_.Run({"SET", "a", value});
+
+  EXPECT_EQ(client_.Pipeline({{"INCR", "c"}, {"INCR", "b"}, {"GET", "a"}, {"INCR", "c"}}),
+            ":1\r\n:1\r\n$40000\r\n" + value + "\r\n:2\r\n");
+  AwaitUpkeep();
+}
+
+TEST_F(BundlesTest, AWriteOfAParkedKeyFollowsTheOrderedPart) {
+  const TransactionId id = Park({{"SET", "a", "10"}, {"SET", "c", "10"}});
+  Order(id);
+  RunIn(2, id);
+
+  EXPECT_EQ(client_.Run({"GET", "c"}), "$2\r\n10\r\n");
+  EXPECT_EQ(client_.Run({"INCR", "a"}), ":11\r\n");
+}
+
+TEST_F(BundlesTest, AScriptRunsOrderedPartsFirstAndOvertakesTheOthers) {
+  Order(Park({{"SET", "a", "10"}, {"SET", "c", "10"}}));
+  const TransactionId later = Park({{"APPEND", "a", "x"}});
+
+  EXPECT_EQ(client_.Run({"EVAL", "return redis.call('incr', KEYS[1])", "1", "a"}), ":11\r\n");
+
+  Order(later);
+  RunIn(3, later);
+  EXPECT_EQ(client_.Run({"GET", "a"}), "$3\r\n11x\r\n");
+}
+
+TEST_F(BundlesTest, ABatchIsRepeatedIfABundleWasOrderedBeforeItsDecision) {
+  const TransactionId id = Park({{"SET", "a", "10"}, {"SET", "b", "10"}});
+  groups_[2]->applies_at_once = false;
+  client_.Run({"RENAME", "a", "c"});
+  Order(id);
+
+  groups_[2]->applies_at_once = true;
+  groups_[2]->ApplyAll();
+  AwaitUpkeep();
+
+  EXPECT_EQ(client_.Received(), "+OK\r\n");
+  EXPECT_EQ(client_.Run({"MGET", "a", "c"}), "*2\r\n$-1\r\n$2\r\n10\r\n");
+}
+
+TEST_F(BundlesTest, AReadOfOneKeyWaitsOnlyForThePartsThatItMetFirst) {
+  const TransactionId first = Park({{"SET", "a", "1"}});
+  EXPECT_EQ(client_.Run({"GET", "a"}), "");
+  EXPECT_EQ(other_.Run({"GET", "{a}other"}), "$-1\r\n");
+  Park({{"SET", "a", "2"}});
+
+  Order(first);
+  RunIn(3, first);
+
+  EXPECT_EQ(client_.Received(), "$1\r\n1\r\n");
+}
+
+TEST_F(BundlesTest, ReadsOfSeveralKeysSeeAnOrderedPartThatHasNotRun) {
+  const TransactionId id = Park({{"MSET", "a", "1", "c", "1"}});
+  Order(id);
+  RunIn(2, id);
+
+  EXPECT_EQ(client_.Run({"MGET", "a", "{a}other"}), "*2\r\n$1\r\n1\r\n$-1\r\n");
+
+  Order(Park({{"MSET", "{a}new", "1", "{c}new", "1"}}));
+  std::string size = client_.Run({"DBSIZE"});
+  AwaitUpkeep();
+  EXPECT_EQ(size + client_.Received(), ":4\r\n");
+}
+
+TEST_F(BundlesTest, UpkeepRunsWhatIsOrderedAndAbortsTheRestForGood) {
+  Order(Park({{"MSET", "a", "1", "c", "1"}}));
+  const TransactionId unordered = Park({{"MSET", "a", "2", "c", "2"}});
+
+  AwaitUpkeep();
+  Order(unordered);
+
+  EXPECT_EQ(Orders(), 1U);
+  EXPECT_EQ(client_.Run({"MGET", "a", "c"}), "*2\r\n$1\r\n1\r\n$1\r\n1\r\n");
+}
+
+TEST_F(BundlesTest, DecisionsOutlastTheSessionOfTheirNode) {
+  const TransactionId ordered = Park({{"MSET", "a", "1", "c", "1"}});
+  Order(ordered);
+  RunIn(2, ordered);
+  const TransactionId aborted = Park({{"MSET", "{a}2", "2", "{c}2", "2"}});
+  v1::ShardStep resolve = StepOf(aborted);
+  resolve.set_resolve(true);
+  Step(1, resolve);
+
+  OutlastSession();
+  Order(aborted);
+  AwaitUpkeep();
+
+  EXPECT_EQ(client_.Run({"MGET", "a", "{a}2"}), "*2\r\n$1\r\n1\r\n$-1\r\n");
+}
+
+TEST_F(BundlesTest, AParkedKeyDoesNotExpireBeforeItsPartHasRun) {
+  client_.Run({"SET", "a", "1", "PX", "100"});
+  const TransactionId id = Park({{"PERSIST", "a"}});
+  Order(id);
+
+  Pass(300);
+  RunIn(3, id);
+
+  EXPECT_EQ(client_.Run({"GET", "a"}), "$1\r\n1\r\n");
+}
+
+TEST_F(BundlesTest, AClientBlockedOnOneKeyIsServedAlthoughFurtherPartsAreParked) {
+  client_.Run({"BLPOP", "a", "0"});
+  const TransactionId id = Park({{"RPUSH", "a", "job"}});
+  Park({{"DEL", "a"}});
+
+  Order(id);
+  RunIn(3, id);
+
+  EXPECT_THAT(client_.Received(), HasSubstr("job"));
+}
+
+TEST_F(BundlesTest, AClientBlockedOnSeveralKeysGetsTheElementBeforeALaterCommandDoes) {
+  other_.Run({"BLMOVE", "a", "{a}busy", "LEFT", "LEFT", "0"});
+
+  client_.Pipeline({{"RPUSH", "a", "job"}, {"SET", "c", "1"}, {"SET", "b", "1"}});
+
+  EXPECT_EQ(other_.Received(), "$3\r\njob\r\n");
+  EXPECT_EQ(Orders(), 0U);
+}
+
+TEST_F(BundlesTest, ALargeRunPausesAndHidesItsKeysMeanwhile) {
+  const std::string element(4 << 20, 'e');
+  std::vector<Words> pushes;
+  for (int i = 0; i < 6; ++i) {
+    const std::string key = "{a}" + std::to_string(i);
+    client_.Run({"RPUSH", key, element});
+    pushes.push_back({"LSET", key, "0", "small"});
+    pushes.push_back({"SETRANGE", key + "text", std::to_string(8 << 20), "x"});
+  }
+  const TransactionId id = Park(pushes);
+  Order(id);
+
+  RunIn(3, id);
+  const AppliedState paused = Applied(3);
+  ASSERT_NE(paused.shard.PartOf(id), nullptr);
+  EXPECT_GT(paused.shard.PartOf(id)->pieces_run, 0U);
+  EXPECT_EQ(client_.Run({"LINDEX", "{a}0", "0"}), "");
+
+  AwaitUpkeep();
+  EXPECT_EQ(client_.Received(), "$5\r\nsmall\r\n");
+  EXPECT_EQ(client_.Run({"DBSIZE"}), ":12\r\n");
+}
+
+TEST_F(BundlesTest, SlotsMoveOnlyWhenTheirPartsHaveRun) {
+  Order(Park({{"MSET", "a", "1", "c", "1"}}));
+
+  MoveKey("a", 3, 2);
+
+  EXPECT_EQ(client_.Run({"GET", "a"}), "$1\r\n1\r\n");
+}
+
+TEST_F(BundlesTest, ASilentShardDelaysOnlyTheUnitsThatNeedIt) {
+  groups_[2]->applies_at_once = false;
+  groups_[2]->has_lease = groups_[2]->grants_at_once = false;
+  client_.Run({"MSET", "a", "1", "c", "1"});
+  other_.Run({"MSET", "b", "2", "c", "2"});
+
+  for (int i = 0; i < 7; ++i) Pass(50);
+
+  EXPECT_EQ(other_.Received(), "+OK\r\n");
+  EXPECT_EQ(client_.Received(), "");
+}
+
+}  // namespace
+}  // namespace seshat

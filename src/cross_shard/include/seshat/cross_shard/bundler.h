@@ -1,0 +1,49 @@
+// Bundler: takes the stages across shards of this node's clients, and sends all that wait as one
+// Bundle after another. Every node has one, so their rate grows with the cluster.
+// Source: docs/design.md#bundles.
+#pragma once
+
+#include <atomic>
+#include <deque>
+#include <memory>
+#include <vector>
+
+#include "seshat/cross_shard/bundle.h"
+#include "seshat/cross_shard/obstacles.h"
+#include "seshat/cross_shard/step_timeout.h"
+#include "seshat/routing/batch_delay.h"
+
+namespace seshat {
+
+// Threads: Submit and is_busy are thread-safe; the rest is owned by the lane's executor.
+class Bundler final : public UnitBundler, public std::enable_shared_from_this<Bundler> {
+ public:
+  explicit Bundler(ShardCalls calls);
+
+  void Submit(std::shared_ptr<const Unit> unit, std::size_t room,
+              UniqueFunction<void(UnitOutcome)> done) override;
+  // Whether a bundle is under way, or its order has yet to be closed.
+  bool is_busy() const { return open_bundles_.load() > 0; }
+
+ private:
+  void Wake();
+  Future<CallStatus> Serve();
+  // Refuses those that need a shard that is down.
+  std::vector<BundledUnit> TakeUnits();
+  Future<CallStatus> Send(std::vector<BundledUnit> units);
+  // Has the order closed with the next one, or soon.
+  void CloseLater(const TransactionId& bundle);
+  void End(const std::vector<TransactionId>& bundles);
+
+  const ShardCalls calls_;
+  const std::shared_ptr<Obstacles> obstacles_;
+  std::deque<BundledUnit> queue_;
+  BatchDelay delay_;
+  StepTimeout timeout_;
+  bool is_serving_ = false;
+  std::vector<TransactionId> to_close_;
+  std::uint64_t close_timers_ = 0;  // only the last one counts
+  std::atomic<std::size_t> open_bundles_{0};
+};
+
+}  // namespace seshat
