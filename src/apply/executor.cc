@@ -582,7 +582,9 @@ std::optional<TurnedAway> WhyNotRead(const CommandSpec& spec, Arguments argument
   if (why == TurnedAway::kElsewhere) return why;
   if (spec.data.awaited_slots != nullptr) {
     const SlotSet slots = spec.data.awaited_slots(arguments);
-    AwaitEarlierHolders(shard, slots, TouchedKeys(slots), options.awaited_locks);
+    // SCAN ends at a locked slot, but goes on through parked ones.
+    const TouchedKeys keys(spec.keys.first == 0 ? SlotSet::All() : slots);
+    AwaitEarlierHolders(shard, slots, keys, options.awaited_locks);
     return std::nullopt;
   }
   const TouchedKeys keys = shard.parts.empty() ? TouchedKeys() : TouchedKeys(spec, arguments);

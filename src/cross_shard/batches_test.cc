@@ -16,7 +16,7 @@ class BatchesTest : public ShardsTest {
   // the next one.
   std::vector<std::string> Together(const std::vector<std::vector<Words>>& requests) {
     groups_[0]->applies_at_once = false;
-    other_.Run({"MSET", "{a}earlier", "1", "{c}earlier", "1"});
+    other_.Run({"MSETNX", "{a}earlier", "1", "{c}earlier", "1"});
     std::vector<std::unique_ptr<TestClient>> clients;
     std::vector<std::string> replies;
     for (const std::vector<Words>& request : requests) {
@@ -180,7 +180,7 @@ TEST_F(BatchesTest, AKeyThatIsWatchedDuringARunGetsAnotherRevision) {
 
 TEST_F(BatchesTest, AFailedCommandLeavesTheOthersAlone) {
   const std::vector<std::string> replies = Together({
-      {{"MSET", "a", "1", "c", "x"}},
+      {{"MSETNX", "a", "1", "c", "x"}},
       {{"EVAL",
         "redis.call('incr', 'a') for i = 1, 40 do redis.call('set', 'k' .. i, ('x'):rep(1e6)) end",
         "2", "a", "c"}},
@@ -188,7 +188,7 @@ TEST_F(BatchesTest, AFailedCommandLeavesTheOthersAlone) {
       {{"RENAME", "a", "b"}},
   });
 
-  EXPECT_EQ(replies[0], "+OK\r\n");
+  EXPECT_EQ(replies[0], ":1\r\n");
   EXPECT_THAT(replies[1], ::testing::HasSubstr("writes too much"));
   EXPECT_THAT(replies[2], ::testing::HasSubstr("WRONGTYPE"));
   EXPECT_EQ(replies[3], "+OK\r\n");
@@ -198,9 +198,9 @@ TEST_F(BatchesTest, AFailedCommandLeavesTheOthersAlone) {
 TEST_F(BatchesTest, WatchSeesAnEarlierCommandOfTheBatch) {
   client_.Run({"WATCH", "a"});
   groups_[0]->applies_at_once = false;
-  other_.Run({"MSET", "{a}earlier", "1", "c", "1"});
+  other_.Run({"MSETNX", "{a}earlier", "1", "c", "1"});
   TestClient writer(node_);
-  writer.Pipeline({{"MULTI"}, {"MSET", "a", "1", "c", "2"}, {"DEL", "a"}, {"EXEC"}});
+  writer.Pipeline({{"MULTI"}, {"MSETNX", "a", "1", "{c}2", "2"}, {"DEL", "a"}, {"EXEC"}});
   client_.Pipeline({{"MULTI"}, {"INCR", "c"}, {"EXEC"}});
 
   Resume(1);
@@ -210,12 +210,12 @@ TEST_F(BatchesTest, WatchSeesAnEarlierCommandOfTheBatch) {
 
 TEST_F(BatchesTest, TheReplyWaitsForTheDecisionButNotForItsDelivery) {
   groups_[0]->applies_at_once = false;
-  EXPECT_EQ(client_.Run({"MSET", "a", "1", "c", "1"}), "");
+  EXPECT_EQ(client_.Run({"MSETNX", "a", "1", "c", "1"}), "");
   groups_[2]->applies_at_once = false;
 
   Resume(1);
 
-  EXPECT_EQ(client_.Received(), "+OK\r\n");
+  EXPECT_EQ(client_.Received(), ":1\r\n");
   EXPECT_EQ(client_.Run({"GET", "a"}), "");
   Resume(3);
   EXPECT_EQ(client_.Received(), "$1\r\n1\r\n");
@@ -224,7 +224,7 @@ TEST_F(BatchesTest, TheReplyWaitsForTheDecisionButNotForItsDelivery) {
 TEST_F(BatchesTest, AShardWithoutAQuorumFailsOnlyTheCommandsThatNeedIt) {
   groups_[2]->applies_at_once = groups_[2]->has_lease = groups_[2]->grants_at_once = false;
   client_.Pipeline({{"INCR", "b"}, {"INCR", "a"}, {"INCR", "c"}});
-  Pass(400);
+  for (int step = 0; step < 2; ++step) Pass(400);  // a bundle, and then a batch
 
   EXPECT_EQ(other_.Run({"MSET", "{b}x", "1", "c", "5"}), "+OK\r\n");
   EXPECT_TRUE(Applied(2).shard.locks.empty());
@@ -348,15 +348,15 @@ TEST_F(BatchesTest, StagedPagesGoWithAnAbortedTransaction) {
 
 TEST_F(BatchesTest, AWriteThatMeetsALockJoinsTheNextBatch) {
   groups_[0]->applies_at_once = false;
-  other_.Run({"MSET", "a", "1", "c", "1"});
-  EXPECT_EQ(client_.Run({"INCR", "a"}), "");
+  other_.Run({"MSETNX", "a", "1", "c", "1"});
+  EXPECT_EQ(client_.Run({"GETDEL", "a"}), "");
   const std::size_t before = groups_[2]->batches;
   Pass(100);
   EXPECT_EQ(groups_[2]->batches, before);
 
   Resume(1);
 
-  EXPECT_EQ(client_.Received(), ":2\r\n");
+  EXPECT_EQ(client_.Received(), "$1\r\n1\r\n");
 }
 
 TEST_F(BatchesTest, APipelineInTheOrderOfKeysNeedsNoCoordinator) {

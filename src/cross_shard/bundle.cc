@@ -43,20 +43,25 @@ Bundle::~Bundle() {
   calls_.lane().Release(id_.number + 1);
 }
 
-Future<std::map<GroupId, CallFailure>> Bundle::Park(MonotonicTime until) {
+Future<std::map<GroupId, CallFailure>> Bundle::Park(MonotonicTime until, Bundle* previous) {
   const MonotonicTime begun_at = calls_.Now();
   const CallTimeout timeout(calls_, until);
   std::map<GroupId, Future<CallResult<Reply>>> parks;
   for (auto& [shard, part] : parts_) {
     v1::ShardStep step = StepOf(id_);
     step.set_park(std::move(part.units));
+    if (previous != nullptr) AddOrders(step, previous->open_orders_, shard);
     parks.emplace(shard, timeout.Watch(calls_.Step(shard, step, part.grows)));
   }
   std::map<GroupId, CallFailure> failures;
   for (const auto& park : parks) {
     const CallResult<Reply> reply = co_await park.second;
     const auto part = parts_.find(park.first);
-    if (reply && TakeParkReply(*reply, part->second)) continue;
+    if (v1::ParkReply parked; reply && IsAccepted(*reply) && parked.ParseFromString(reply->text)) {
+      if (previous != nullptr && parked.has_run()) previous->parts_.erase(park.first);
+      TakeParkReply(parked, part->second);
+      continue;
+    }
     // If the part is parked after all, ShardUpkeep drops it.
     if (!reply) failures.emplace(park.first, reply.error());
     for (const auto& [unit, share] : part->second.shares) End(units_[unit], {.is_refused = true});
@@ -74,9 +79,7 @@ Future<std::map<GroupId, CallFailure>> Bundle::Park(MonotonicTime until) {
   co_return failures;
 }
 
-bool Bundle::TakeParkReply(const Reply& reply, const Part& part) {
-  v1::ParkReply parked;
-  if (!IsAccepted(reply) || !parked.ParseFromString(reply.text)) return false;
+void Bundle::TakeParkReply(const v1::ParkReply& parked, const Part& part) {
   times_.push_back({parked.time_ms()});
   for (const auto& [unit, share] : part.shares) {
     if (std::ranges::binary_search(parked.refused(), unit)) End(units_[unit], {.is_refused = true});
@@ -86,7 +89,6 @@ bool Bundle::TakeParkReply(const Reply& reply, const Part& part) {
     if (room.bytes() > unit.room) End(unit, {.is_refused = true});
     unit.room -= std::min<std::size_t>(unit.room, room.bytes());
   }
-  return true;
 }
 
 Future<bool> Bundle::Order(std::vector<TransactionId> closed) {
@@ -106,8 +108,14 @@ Future<bool> Bundle::Order(std::vector<TransactionId> closed) {
   std::optional<std::vector<BundleOrder>> orders = is_ordered ? ToOrders(*reply) : std::nullopt;
   if (orders) {
     open_orders_ = *std::move(orders);
+    is_ordered_ = true;
+    // Their keys stay parked, so nobody can tell that they have yet to run.
+    for (BundledUnit& unit : units_) {
+      if (!unit.awaits_run) End(unit, {});
+    }
   } else if (is_ordered || (!reply && reply.error().kind == CallFailure::Kind::kOutcomeUnknown)) {
-    EndAll({.error = OutcomeUnknown(reply ? "the order does not decode" : ReasonOf(reply.error().reply))});
+    EndAll({.error = OutcomeUnknown(reply ? "the order does not decode"
+                                          : ReasonOf(reply.error().reply))});
     parts_.clear();  // ShardUpkeep finds out
   } else {
     EndAll(reply ? UnitOutcome{.is_refused = true} : UnitOutcome{.error = reply.error().reply});
@@ -116,11 +124,16 @@ Future<bool> Bundle::Order(std::vector<TransactionId> closed) {
   co_return reply.has_value();
 }
 
+bool Bundle::may_run_later() const {
+  return is_ordered_ &&
+         std::ranges::all_of(units_, [](const BundledUnit& unit) { return !unit.done; });
+}
+
 Future<bool> Bundle::Run() {
   std::vector<Future<bool>> runs;
   runs.reserve(parts_.size());
   for (const auto& [shard, part] : parts_) runs.push_back(RunPart(shard));
-  bool have_all_run = !runs.empty();
+  bool have_all_run = is_ordered_;
   for (const Future<bool>& run : runs) have_all_run &= co_await run;
   co_return have_all_run;
 }

@@ -73,9 +73,11 @@ Future<bool> FinishBundle(ShardCalls calls, TransactionId bundle, GroupId shard)
   const std::optional<std::vector<BundleOrder>> orders = reply ? ToOrders(*reply) : std::nullopt;
   if (!orders) co_return false;
   // Without an open order, the bundle is aborted, or all the shards that it names have run it.
-  const std::vector<GroupId> named = orders->empty() ? std::vector<GroupId>() : orders->back().shards;
+  const std::vector<GroupId> named =
+      orders->empty() ? std::vector<GroupId>() : orders->back().shards;
   std::vector<std::pair<GroupId, Future<CallResult<Reply>>>> steps;
-  if (!std::ranges::contains(named, shard)) steps.emplace_back(shard, DropPart(calls, bundle, shard));
+  if (!std::ranges::contains(named, shard))
+    steps.emplace_back(shard, DropPart(calls, bundle, shard));
   for (const GroupId each : named) {
     // Shard 1 has the order, so it is the one to see it through.
     if (each == shard || shard == kFirstDataGroup) {

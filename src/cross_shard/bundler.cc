@@ -20,10 +20,11 @@ constexpr Duration kCloseDelay = std::chrono::milliseconds(100);
 Bundler::Bundler(ShardCalls calls)
     : calls_(std::move(calls)), obstacles_(std::make_shared<Obstacles>(calls_, [] {})) {}
 
-void Bundler::Submit(std::shared_ptr<const Unit> unit, std::size_t room,
+void Bundler::Submit(std::shared_ptr<const Unit> unit, std::size_t room, bool awaits_run,
                      UniqueFunction<void(UnitOutcome)> done) {
-  calls_.lane().Push([self = shared_from_this(),
-                      queued = BundledUnit{std::move(unit), room, std::move(done)}]() mutable {
+  awaits_run = awaits_run || !unit->is_blind();
+  BundledUnit next{std::move(unit), room, awaits_run, std::move(done)};
+  calls_.lane().Push([self = shared_from_this(), queued = std::move(next)]() mutable {
     if (self->delay_.IsActive(self->calls_.Now())) {
       self->delay_.OnRequest(true);
     } else {
@@ -35,7 +36,12 @@ void Bundler::Submit(std::shared_ptr<const Unit> unit, std::size_t room,
 }
 
 void Bundler::Wake() {
-  if (queue_.empty() || delay_.IsActive(calls_.Now()) || std::exchange(is_serving_, true)) return;
+  if (is_serving_ || delay_.IsActive(calls_.Now())) return;
+  if (queue_.empty()) {
+    if (unrun_ != nullptr) Run(std::move(unrun_));
+    return;
+  }
+  is_serving_ = true;
   // After the units that have arrived in the same turn.
   calls_.lane().Push([self = shared_from_this()] { self->Serve(); });
 }
@@ -90,32 +96,45 @@ std::vector<BundledUnit> Bundler::TakeUnits() {
 
 Future<CallStatus> Bundler::Send(std::vector<BundledUnit> units) {
   const std::shared_ptr<Bundler> self = shared_from_this();
-  Bundle bundle(calls_, std::move(units));
+  const auto bundle = std::make_shared<Bundle>(calls_, std::move(units));
   ++open_bundles_;
-  calls_.routing().transactions.Add(bundle.id());
+  calls_.routing().transactions.Add(bundle->id());
   calls_.env().Count("bundles_total", "Bundles that this node has sent.");
   ++close_timers_;
+  const std::shared_ptr<Bundle> previous = std::move(unrun_);
   const std::map<GroupId, CallFailure> failures =
-      co_await bundle.Park(calls_.Now() + timeout_.value());
+      co_await bundle->Park(calls_.Now() + timeout_.value(), previous.get());
   for (const auto& [shard, failure] : failures) obstacles_->Add(shard, failure);
+  if (previous != nullptr) Run(previous);
 
   const std::vector<TransactionId> closed = std::exchange(to_close_, {});
-  const bool has_closed = co_await bundle.Order(closed);
+  const bool has_closed = co_await bundle->Order(closed);
   if (has_closed) {
     End(closed);
   } else {
     for (const TransactionId& id : closed) CloseLater(id);
   }
-  const bool has_run = co_await bundle.Run();
-  has_run ? CloseLater(bundle.id()) : End({bundle.id()});
+  if (bundle->may_run_later() && unrun_ == nullptr) {
+    unrun_ = bundle;
+    Wake();  // if this bundle was so slow that Serve has gone on without it
+  } else {
+    std::ignore = co_await Run(bundle);
+  }
   co_return failures.empty() ? CallStatus() : std::unexpected(failures.begin()->second);
+}
+
+Future<CallStatus> Bundler::Run(std::shared_ptr<Bundle> bundle) {
+  const std::shared_ptr<Bundler> self = shared_from_this();
+  const bool has_run = co_await bundle->Run();
+  has_run ? CloseLater(bundle->id()) : End({bundle->id()});
+  co_return CallStatus();
 }
 
 void Bundler::CloseLater(const TransactionId& bundle) {
   to_close_.push_back(bundle);
   auto close = [weak = weak_from_this(), timer = ++close_timers_] {
     const std::shared_ptr<Bundler> self = weak.lock();
-    if (self == nullptr || timer != self->close_timers_) return;
+    if (self == nullptr || timer != self->close_timers_ || self->to_close_.empty()) return;
     v1::ShardStep step;
     step.set_close(true);
     for (const TransactionId& id : self->to_close_) *step.add_closed() = ToProto(id);

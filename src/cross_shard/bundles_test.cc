@@ -23,8 +23,8 @@ class BundlesTest : public ShardsTest {
     const auto table = node_.service().subsystems().routing->router.Table();
     Unit unit;
     for (const Words& command : commands) {
-      EXPECT_TRUE(unit.Add(EncodedCommand(command), [&](Slot slot) { return table->ShardOf(slot); },
-                           {}));
+      EXPECT_TRUE(
+          unit.Add(EncodedCommand(command), [&](Slot slot) { return table->ShardOf(slot); }, {}));
     }
     for (const Unit::Share& share : unit.shares()) {
       v1::ShardStep step = StepOf(id);
@@ -88,6 +88,30 @@ TEST_F(BundlesTest, APipelineAcrossShardsTakesOneOrderAndKeepsItsSequence) {
   EXPECT_EQ(Orders(), 1U);
   Pass(100);
   EXPECT_EQ(Leftovers(), 0U);
+}
+
+TEST_F(BundlesTest, BlindWritesAreAnsweredWhenOrderedAndRunWithTheNextBundle) {
+  groups_[0]->applies_at_once = false;
+  client_.Run({"MSET", "a", "1", "c", "1"});
+  other_.Pipeline({{"SET", "a", "2", "EX", "9"}, {"SETEX", "c", "9", "2"}, {"SET", "a", "3"}});
+  groups_[2]->applies_at_once = false;
+
+  groups_[0]->ApplyAll();
+  Pass(1);
+
+  EXPECT_EQ(client_.Received(), "+OK\r\n");
+  EXPECT_EQ(groups_[2]->proposals.size(), 1U);
+  EXPECT_EQ(client_.Run({"SCAN", "0"}), "");
+  for (const auto& group : groups_) group->applies_at_once = true;
+  groups_[2]->ApplyAll();
+  AwaitUpkeep();
+  EXPECT_THAT(client_.Received(), HasSubstr("\r\na\r\n"));
+  EXPECT_EQ(client_.Run({"MGET", "a", "c"}), "*2\r\n$1\r\n3\r\n$1\r\n2\r\n");
+}
+
+TEST_F(BundlesTest, AWriteThatMayFailIsNotBlind) {
+  EXPECT_EQ(client_.Pipeline({{"SET", "a", "1"}, {"SET", "c", "1", "EX", "0"}, {"SET", "b", "1"}}),
+            "+OK\r\n-ERR invalid expire time in 'set' command\r\n+OK\r\n");
 }
 
 TEST_F(BundlesTest, ATransactionIsSplitByKey) {
@@ -221,6 +245,7 @@ TEST_F(BundlesTest, AParkedKeyDoesNotExpireBeforeItsPartHasRun) {
 
 TEST_F(BundlesTest, AClientBlockedOnOneKeyIsServedAlthoughFurtherPartsAreParked) {
   client_.Run({"BLPOP", "a", "0"});
+  Pass(500);
   const TransactionId id = Park({{"RPUSH", "a", "job"}});
   Park({{"DEL", "a"}});
 
@@ -232,6 +257,7 @@ TEST_F(BundlesTest, AClientBlockedOnOneKeyIsServedAlthoughFurtherPartsAreParked)
 
 TEST_F(BundlesTest, AClientBlockedOnSeveralKeysGetsTheElementBeforeALaterCommandDoes) {
   other_.Run({"BLMOVE", "a", "{a}busy", "LEFT", "LEFT", "0"});
+  Pass(500);
 
   client_.Pipeline({{"RPUSH", "a", "job"}, {"SET", "c", "1"}, {"SET", "b", "1"}});
 
@@ -240,26 +266,22 @@ TEST_F(BundlesTest, AClientBlockedOnSeveralKeysGetsTheElementBeforeALaterCommand
 }
 
 TEST_F(BundlesTest, ALargeRunPausesAndHidesItsKeysMeanwhile) {
-  const std::string element(4 << 20, 'e');
-  std::vector<Words> pushes;
+  std::vector<Words> writes;
   for (int i = 0; i < 6; ++i) {
-    const std::string key = "{a}" + std::to_string(i);
-    client_.Run({"RPUSH", key, element});
-    pushes.push_back({"LSET", key, "0", "small"});
-    pushes.push_back({"SETRANGE", key + "text", std::to_string(8 << 20), "x"});
+    writes.push_back({"SET", "{a}" + std::to_string(i), std::string(4 << 20, 'v')});
   }
-  const TransactionId id = Park(pushes);
+  const TransactionId id = Park(writes);
   Order(id);
 
   RunIn(3, id);
   const AppliedState paused = Applied(3);
   ASSERT_NE(paused.shard.PartOf(id), nullptr);
   EXPECT_GT(paused.shard.PartOf(id)->pieces_run, 0U);
-  EXPECT_EQ(client_.Run({"LINDEX", "{a}0", "0"}), "");
+  EXPECT_EQ(client_.Run({"STRLEN", "{a}0"}), "");
 
   AwaitUpkeep();
-  EXPECT_EQ(client_.Received(), "$5\r\nsmall\r\n");
-  EXPECT_EQ(client_.Run({"DBSIZE"}), ":12\r\n");
+  EXPECT_EQ(client_.Received(), ":4194304\r\n");
+  EXPECT_EQ(client_.Run({"DBSIZE"}), ":6\r\n");
 }
 
 TEST_F(BundlesTest, SlotsMoveOnlyWhenTheirPartsHaveRun) {
@@ -276,7 +298,7 @@ TEST_F(BundlesTest, ASilentShardDelaysOnlyTheUnitsThatNeedIt) {
   client_.Run({"MSET", "a", "1", "c", "1"});
   other_.Run({"MSET", "b", "2", "c", "2"});
 
-  for (int i = 0; i < 7; ++i) Pass(50);
+  for (int step = 0; step < 2; ++step) Pass(350);  // a bundle, and then a batch
 
   EXPECT_EQ(other_.Received(), "+OK\r\n");
   EXPECT_EQ(client_.Received(), "");

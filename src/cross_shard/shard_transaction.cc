@@ -154,13 +154,20 @@ Future<CallStatus> ShardTransaction::LockIn(GroupId group, bool extends, bool ma
   if (reply->integer == 1) co_return CallStatus();
   if (reply->integer == 0 || !may_wait) co_return CallTurnedAway(TurnedAway::kLocked);
   // It is queued. A fetch is answered when the lock holds.
-  v1::FetchRequest nothing;
-  do {
+  const GroupId first = scopes_.begin()->first;
+  for (v1::FetchRequest nothing;;) {
     reply = co_await timeout.Watch(SendFetch(group, nothing));
-  } while (!reply && reply.error().kind == CallFailure::Kind::kStillWaiting &&
-           calls_.Now() < waits_until_ && !calls_.is_stopping());
-  if (!reply) co_return Fail(group, std::move(reply).error());
-  co_return CallStatus();
+    if (reply) co_return CallStatus();
+    if (reply.error().kind != CallFailure::Kind::kStillWaiting || calls_.Now() >= waits_until_ ||
+        calls_.is_stopping()) {
+      co_return Fail(group, std::move(reply).error());
+    }
+    // After an abort in the first shard it is no longer alone, and may be in a deadlock.
+    if (group != first) reply = co_await timeout.Watch(SendFetch(first, nothing));
+    if (!reply && reply.error().kind == CallFailure::Kind::kLockLost) {
+      co_return Fail(first, std::move(reply).error());
+    }
+  }
 }
 
 Future<CallResult<Reply>> ShardTransaction::SendFetch(GroupId group, v1::FetchRequest& request) {

@@ -263,7 +263,9 @@ void PeerConnection::SetIdleInterval(Duration interval) {
 }
 
 void PeerConnection::ScheduleTick() {
-  tick_.expires_after(idle_interval_);
+  // All connections tick together, so that an idle node wakes up once for them.
+  const auto now = asio::steady_timer::clock_type::now();
+  tick_.expires_at(now - (now.time_since_epoch() % idle_interval_) + idle_interval_);
   tick_.async_wait([weak = weak_from_this()](const asio::error_code& cancelled) {
     const auto self = weak.lock();
     if (self && !cancelled && !self->is_done_) self->Tick();

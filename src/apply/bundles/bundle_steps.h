@@ -1,12 +1,10 @@
-// The steps of bundles in the logs of shards. What each takes and answers is in shard.proto, and the
-// protocol in docs/design.md#bundles.
+// The steps of bundles in the logs of shards. What each takes and answers is in shard.proto, and
+// the protocol in docs/design.md#bundles.
 //
 // A bundle's id has a session and a number of its node. Under that number, shard 1 keeps whether
 // the bundle was ordered or aborted. Under the next one, each shard keeps the replies of its part,
 // because any node's step may run it.
 #pragma once
-
-#include <string_view>
 
 #include "seshat/keyspace/transaction.h"
 #include "seshat/v1/shard.pb.h"
@@ -15,8 +13,9 @@ namespace seshat {
 
 // --- In every shard (parts.cc).
 
-// `units`: each the unit's number in the bundle, and its Unit::Share::pieces with their length.
-Reply ParkPart(Transaction& txn, const TransactionId& bundle, std::string_view units);
+// `step.park()` has each unit's number in the bundle, and its Unit::Share::pieces with their
+// length.
+Reply ParkPart(Transaction& txn, const TransactionId& bundle, const v1::ShardStep& step);
 void DropPart(Keyspace& rows, const TransactionId& bundle);
 
 enum class RunEnd {

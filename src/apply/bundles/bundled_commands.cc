@@ -7,6 +7,8 @@
 #include "replies/kept_reply.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/base/ascii_case.h"
+#include "seshat/base/integer_text.h"
 #include "seshat/base/wire_format.h"
 #include "seshat/keyspace/command_stops.h"
 
@@ -42,16 +44,39 @@ std::optional<GroupId> CommonShard(const std::vector<std::string_view>& keys,
   return common;
 }
 
+// Whether the arguments are keys, each with `step` - 1 values, and all within their limits.
+bool AreKeysAndValues(Arguments arguments, std::size_t step, const ReplicatedLimits& limits) {
+  for (std::size_t i = 0; i < arguments.size(); ++i) {
+    const std::size_t size = arguments[i].size();
+    if (size > limits.value_bytes_max || (i % step == 0 && size > limits.key_bytes_max))
+      return false;
+  }
+  return arguments.size() % step == 0;
+}
+
 // Otherwise the command must fail in all its shards, which takes the coordinator.
 bool CanRunByKey(const CommandSpec& spec, Arguments arguments, const ReplicatedLimits& limits) {
-  const auto step = static_cast<std::size_t>(spec.keys.step);
-  if (spec.data.split == Split::kNone || (arguments.size() - 1) % step != 0) return false;
-  for (std::size_t i = 1; i < arguments.size(); ++i) {
-    const bool is_key = (i - 1) % step == 0;
-    const std::size_t size = arguments[i].size();
-    if (size > limits.value_bytes_max || (is_key && size > limits.key_bytes_max)) return false;
+  return spec.data.split != Split::kNone &&
+         AreKeysAndValues(arguments.subspan(1), static_cast<std::size_t>(spec.keys.step), limits);
+}
+
+bool IsBlind(const CommandSpec& spec, Arguments arguments, const ReplicatedLimits& limits) {
+  if (spec.data.split == Split::kAllOk) return CanRunByKey(spec, arguments, limits);
+  const auto is_ttl = [](std::string_view text) {
+    constexpr std::int64_t kTtlMax = std::int64_t{1} << 40;  // cannot overflow a time
+    const std::int64_t ttl = ParseInteger(text).value_or(0);
+    return ttl > 0 && ttl <= kTtlMax;
+  };
+  bool has_valid_options = false;
+  if (spec.full_name == "setex" || spec.full_name == "psetex") {
+    has_valid_options = is_ttl(arguments[2]);
+  } else if (spec.full_name == "set") {
+    has_valid_options =
+        arguments.size() == 3 ||
+        (arguments.size() == 5 && is_ttl(arguments[4]) &&
+         (EqualsIgnoringCase(arguments[3], "ex") || EqualsIgnoringCase(arguments[3], "px")));
   }
-  return true;
+  return has_valid_options && AreKeysAndValues(arguments.subspan(1), arguments.size() - 1, limits);
 }
 
 bool Grows(const CommandSpec& spec) {
@@ -81,14 +106,17 @@ bool Unit::AddTransaction(std::string_view bytes, const ShardOfSlot& shard_of,
   std::vector<DataCommand> commands(decoded_.commands.size());
   std::vector<std::string_view> keys;
   bool grows = false;
+  bool is_blind = true;
   for (std::size_t i = 0; i < commands.size(); ++i) {
     if (!DecodeDataCommand(decoded_.commands[i], commands[i])) return false;
     const CommandSpec* const spec = EligibleSpecOf(commands[i]);
     if (spec == nullptr) return false;
     keys.append_range(KeysOf(*spec, commands[i].arguments));
     grows = grows || Grows(*spec);
+    is_blind = is_blind && IsBlind(*spec, commands[i].arguments, limits);
   }
-  if (const std::optional<GroupId> shard = CommonShard(keys, shard_of)) {
+  if (const std::optional<GroupId> shard = CommonShard(keys, shard_of); shard && !is_blind) {
+    is_blind_ = false;
     recipes_.emplace_back();
     AddPiece(*shard, bytes, /*is_whole=*/true, grows);
     return true;
@@ -108,10 +136,12 @@ bool Unit::AddCommand(std::string_view bytes, const DataCommand& command, bool i
   if (spec == nullptr) return false;
   if (is_inner && spec->IsWrite() && !Has(spec->flags, CommandFlag::kBoundedWork)) return false;
   const Arguments arguments = command.arguments;
+  const bool is_blind = IsBlind(*spec, arguments, limits);
+  is_blind_ = is_blind_ && is_blind;
   const std::vector<std::string_view> keys = KeysOf(*spec, arguments);
   if (const std::optional<GroupId> shard = CommonShard(keys, shard_of)) {
     recipes_.emplace_back();
-    AddPiece(*shard, bytes, !is_inner, Grows(*spec));
+    AddPiece(*shard, bytes, !is_inner && !is_blind, Grows(*spec));
     return true;
   }
   if (!CanRunByKey(*spec, arguments, limits)) return false;
@@ -170,6 +200,7 @@ class Unit::Merger {
 
  private:
   Reply NextPiece() {
+    if (rests_.empty()) return Reply::Ok();
     std::string_view kept;
     if (!TakeWithLength(rests_[*share_++], kept)) ThrowCorruption("a reply is missing");
     return DecodeKept(kept);

@@ -63,7 +63,8 @@ void CloseOrders(ShardState& shard, const v1::ShardStep& step) {
   if (step.closed().empty()) return;
   shard.orders.Edit([&](std::vector<BundleOrder>& orders) {
     for (const v1::TransactionId& id : step.closed()) {
-      std::erase_if(orders, [&](const BundleOrder& order) { return order.bundle == FromProto(id); });
+      std::erase_if(orders,
+                    [&](const BundleOrder& order) { return order.bundle == FromProto(id); });
     }
   });
 }

@@ -187,8 +187,8 @@ class PartRunner {
         .Keep({.session = order.bundle.session, .number = order.bundle.number + 1},
               EncodeKept(Reply::Bulk(std::move(replies)), kFeatureLevelKeptReplies));
     DropPart(rows_, order.bundle);
-    ServeWaitingClients(rows_, {.entry_time = std::max(order.time, txn_.now()),
-                                .limits = txn_.limits()});
+    ServeWaitingClients(rows_,
+                        {.entry_time = std::max(order.time, txn_.now()), .limits = txn_.limits()});
     return true;
   }
 
@@ -206,8 +206,8 @@ class PartRunner {
     for (; count < pieces.size() && cost_ < kRunCostMax; ++count, ahead.Advance()) {
       const Piece& piece = pieces[count];
       if (piece.kind != PieceKind::kFurther) ServeWaitingClients(rows_, options);
-      AppendWithLength(replies, EncodeKept(RunPiece(piece, options, replies.size()),
-                                           kFeatureLevelKeptReplies));
+      AppendWithLength(
+          replies, EncodeKept(RunPiece(piece, options, replies.size()), kFeatureLevelKeptReplies));
     }
     return count;
   }
@@ -238,7 +238,8 @@ class PartRunner {
 
 }  // namespace
 
-Reply ParkPart(Transaction& txn, const TransactionId& bundle, std::string_view units) {
+Reply ParkPart(Transaction& txn, const TransactionId& bundle, const v1::ShardStep& step) {
+  const std::string_view units = step.park();
   Keyspace& rows = txn.rows();
   const AppliedState& applied = rows.applied();
   const std::optional<std::vector<Piece>> pieces = PiecesOf(units);
@@ -250,6 +251,7 @@ Reply ParkPart(Transaction& txn, const TransactionId& bundle, std::string_view u
     return Accepted(false);
   }
   v1::ParkReply reply;
+  reply.set_has_run(RunParts(txn, step) == RunEnd::kComplete);
   reply.set_time_ms(txn.now().value);
   PartBuilder builder(txn, bundle);
   const auto is_same_unit = [](const Piece& a, const Piece& b) { return a.unit == b.unit; };

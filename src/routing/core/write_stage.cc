@@ -213,7 +213,7 @@ bool WriteStage::JoinBundle() {
     if (!unit->Add(command, shard_of, table().state().limits)) return false;
   }
   is_in_flight_ = true;
-  routing().bundler->Submit(unit, room_,
+  routing().bundler->Submit(unit, room_, awaits_delivery_,
                             lane().Bind([self = Share(this), unit](const UnitOutcome& outcome) {
                               self->OnBundled(*unit, outcome);
                             }));

@@ -42,13 +42,14 @@ const CommandSpec* PrefixAfter(const CommandSpec* prefix, const CommandSpec& spe
   return is_prefix ? &spec : nullptr;
 }
 
-bool IsScriptCall(const CommandSpec* spec) {
-  return spec != nullptr && Has(spec->flags, CommandFlag::kRunsScripts);
+// Reads do not wait for other callers (BatchDelay).
+bool MayBeDelayed(const CommandSpec* spec) {
+  return spec != nullptr && Has(spec->flags, CommandFlag::kWrite | CommandFlag::kRunsScripts);
 }
 
-bool HasOnlyScriptsAcrossShards(const Stage& stage) {
+bool HasOnlyWritesAcrossShards(const Stage& stage) {
   return stage.is_coordinated() &&
-         std::ranges::all_of(stage.answers(), IsScriptCall, &Stage::Answer::spec);
+         std::ranges::all_of(stage.answers(), MayBeDelayed, &Stage::Answer::spec);
 }
 
 }  // namespace
@@ -107,7 +108,7 @@ void ClientConnection::OnRequests(std::span<const Arguments> requests) {
   for (std::size_t i = taken; i < requests.size() && !closing_; ++i) {
     const OwnedArguments& kept = backlog_.emplace_back(requests[i]);
     backlog_bytes_ += kept.size_bytes() + kept.overhead_bytes();
-    if (is_delayed) delay_.OnRequest(IsScriptCall(node_.env.commands.Find(requests[i][0])));
+    if (is_delayed) delay_.OnRequest(MayBeDelayed(node_.env.commands.Find(requests[i][0])));
   }
   if (is_delayed && IsIdle() && !delay_.IsActive(dispatcher_.now())) TakeBacklog();
   Flush();
@@ -297,10 +298,10 @@ void ClientConnection::OnStageDone() {
     } else {
       blocked_.until.reset();
     }
-    const auto is_script = [&](const OwnedArguments& request) {
-      return IsScriptCall(node_.env.commands.Find(request.view()[0]));
+    const auto may_be_delayed = [&](const OwnedArguments& request) {
+      return MayBeDelayed(node_.env.commands.Find(request.view()[0]));
     };
-    if (HasOnlyScriptsAcrossShards(*stage) && std::ranges::all_of(backlog_, is_script)) {
+    if (HasOnlyWritesAcrossShards(*stage) && std::ranges::all_of(backlog_, may_be_delayed)) {
       delay_.OnAnswered(stage->answers().size(), stage->started_at(), dispatcher_.now());
     }
     if (dispatcher_.stage() == nullptr) replies_.SendHeldMessages();

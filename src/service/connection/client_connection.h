@@ -88,7 +88,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   ReplyWriter replies_{session_, sink_, audit_};
   Dispatcher dispatcher_{session_, lane_, replies_, *this};
   BlockedCommand blocked_;
-  BatchDelay delay_;
+  BatchDelay delay_{ReplyRoom::kCommandsMax};
   const CommandSpec* refused_prefix_ = nullptr;  // such as MULTI, if `login_` has refused it
 
   std::deque<OwnedArguments> backlog_;

@@ -28,7 +28,7 @@ using ShardOfSlot = std::function<GroupId(Slot)>;
 // The first byte of a piece. The numbers are on disk.
 enum class PieceKind : char {
   kWhole = 0,  // a whole command or transaction
-  // Of one that is split between shards. It runs without a budget, since it cannot fail alone.
+  // Of one that is split between shards, or blind. A write then has no budget: it must not fail.
   kFirst = 1,
   kFurther = 2,
 };
@@ -50,8 +50,10 @@ class Unit {
   bool Add(std::string_view command, const ShardOfSlot& shard_of, const ReplicatedLimits& limits);
 
   const std::vector<Share>& shares() const { return shares_; }
+  // Whether all its commands reply OK whatever the keys hold, as a plain SET does.
+  bool is_blind() const { return is_blind_; }
   // Gives the reply of each command. `replies` has, for each share, the kept replies of its pieces
-  // with their lengths. Nothing: they are malformed.
+  // with their lengths; a blind unit needs none. Nothing: they are malformed.
   std::optional<std::vector<Reply>> Merge(std::span<const std::string> replies) const;
 
  private:
@@ -74,6 +76,7 @@ class Unit {
   std::vector<Recipe> recipes_;
   std::vector<std::uint16_t> share_of_piece_;
   std::size_t command_count_ = 0;
+  bool is_blind_ = true;
   DataCommand decoded_;  // kept for its buffers
 };
 

@@ -20,7 +20,7 @@ class Bundler final : public UnitBundler, public std::enable_shared_from_this<Bu
  public:
   explicit Bundler(ShardCalls calls);
 
-  void Submit(std::shared_ptr<const Unit> unit, std::size_t room,
+  void Submit(std::shared_ptr<const Unit> unit, std::size_t room, bool awaits_run,
               UniqueFunction<void(UnitOutcome)> done) override;
   // Whether a bundle is under way, or its order has yet to be closed.
   bool is_busy() const { return open_bundles_.load() > 0; }
@@ -31,6 +31,7 @@ class Bundler final : public UnitBundler, public std::enable_shared_from_this<Bu
   // Refuses those that need a shard that is down.
   std::vector<BundledUnit> TakeUnits();
   Future<CallStatus> Send(std::vector<BundledUnit> units);
+  Future<CallStatus> Run(std::shared_ptr<Bundle> bundle);
   // Has the order closed with the next one, or soon.
   void CloseLater(const TransactionId& bundle);
   void End(const std::vector<TransactionId>& bundles);
@@ -38,8 +39,10 @@ class Bundler final : public UnitBundler, public std::enable_shared_from_this<Bu
   const ShardCalls calls_;
   const std::shared_ptr<Obstacles> obstacles_;
   std::deque<BundledUnit> queue_;
-  BatchDelay delay_;
+  BatchDelay delay_{128};
   StepTimeout timeout_;
+  // It runs with the parks of the next bundle if one follows soon, which halves the calls.
+  std::shared_ptr<Bundle> unrun_;
   bool is_serving_ = false;
   std::vector<TransactionId> to_close_;
   std::uint64_t close_timers_ = 0;  // only the last one counts

@@ -64,7 +64,7 @@ class Coordinator final : public CommandCoordinator,
   const std::shared_ptr<ScriptRunner> scripts_;
   std::shared_ptr<Obstacles> obstacles_;  // made with the first batch
   Requests queue_;
-  BatchDelay delay_;
+  BatchDelay delay_{128};
   std::atomic<bool> is_busy_{false};
   bool is_timer_armed_ = false;
   StepTimeout timeout_;                   // for the steps of the next batch

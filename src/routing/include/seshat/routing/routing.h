@@ -77,8 +77,9 @@ class UnitBundler {
  public:
   virtual ~UnitBundler() = default;
 
-  // `room` is reserved for the unit's replies.
-  virtual void Submit(std::shared_ptr<const Unit> unit, std::size_t room,
+  // `room` is reserved for the unit's replies. Unless it `awaits_run`, a blind unit ends as soon as
+  // it is ordered.
+  virtual void Submit(std::shared_ptr<const Unit> unit, std::size_t room, bool awaits_run,
                       UniqueFunction<void(UnitOutcome)> done) = 0;
 };
 
