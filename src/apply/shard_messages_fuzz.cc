@@ -8,9 +8,11 @@
 #include <string_view>
 #include <vector>
 
+#include "seshat/apply/bundled_commands.h"
 #include "seshat/apply/gathered_rows.h"
 #include "seshat/apply/script_round.h"
 #include "seshat/base/check.h"
+#include "seshat/base/wire_format.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/shard_state.h"
 #include "seshat/v1/shard.pb.h"
@@ -90,7 +92,7 @@ void AddSeedsOfKey(std::string_view key, std::vector<std::string>& seeds) {
 }
 
 std::vector<std::string> Seeds() {
-  std::vector<v1::ShardStep> steps(12, NewStep());
+  std::vector<v1::ShardStep> steps(16, NewStep());
   steps[0] = LockStep(2);
   *steps[1].mutable_extend() = LockStep(1).lock();
   steps[2].set_abort(true);
@@ -107,6 +109,16 @@ std::vector<std::string> Seeds() {
   steps[9].mutable_correct_clock()->set_shift_ms(1000);
   steps[10].set_shift_clock(true);
   steps[11].set_collect_garbage(true);
+  Unit unit;
+  for (const std::string_view name : {"INCR", "GET"}) {
+    unit.Add(AsCommand(name, "parked"), [](Slot) { return kTestGroup; }, {});
+  }
+  AppendVarint(*steps[12].mutable_park(), 0);
+  AppendWithLength(*steps[12].mutable_park(), unit.shares().at(0).pieces);
+  steps[13].mutable_order()->add_shards(kTestGroup.value());
+  steps[14].set_run(true);
+  *steps[14].add_orders()->mutable_bundle() = NewStep().id();
+  steps[15].set_resolve(true);
   std::vector<std::string> seeds;
   for (const v1::ShardStep& step : steps) seeds.push_back(step.SerializeAsString());
   for (const std::string_view key : kKeys) AddSeedsOfKey(key, seeds);

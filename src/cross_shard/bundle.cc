@@ -85,7 +85,7 @@ void Bundle::TakeParkReply(const v1::ParkReply& parked, const Part& part) {
     if (std::ranges::binary_search(parked.refused(), unit)) End(units_[unit], {.is_refused = true});
   }
   for (const v1::ParkReply::Room& room : parked.rooms()) {
-    BundledUnit& unit = units_.at(room.unit());
+    BundledUnit& unit = units_[std::min<std::size_t>(room.unit(), units_.size() - 1)];
     if (room.bytes() > unit.room) End(unit, {.is_refused = true});
     unit.room -= std::min<std::size_t>(unit.room, room.bytes());
   }

@@ -111,6 +111,27 @@ def test_reads_across_shards_need_no_batch(cluster):
     assert counted(cluster, "cross_shard_batches_total") == before > 0
 
 
+def test_pipelines_of_all_nodes_take_one_order_without_the_coordinator(cluster):
+    keys = list(key_of_each_shard(cluster.nodes[0]).values())
+    before = counted(cluster, "bundled_commands_total")
+
+    def increment(node):
+        client, counts = node.client(), []
+        for _ in range(30):
+            transaction = client.pipeline()
+            for key in keys:
+                transaction.incr(key)
+            count, = set(transaction.execute())
+            counts.append(count)
+        return counts
+
+    with concurrent.futures.ThreadPoolExecutor(2 * len(cluster.nodes)) as pool:
+        counts = sorted(itertools.chain.from_iterable(pool.map(increment, 2 * cluster.nodes)))
+
+    assert counts == list(range(1, len(counts) + 1))
+    assert counted(cluster, "bundled_commands_total") - before > len(counts) / 2
+
+
 def test_each_push_wakes_one_of_many_clients_that_wait_across_shards(cluster):
     queues = ["{b}q", "{c}q", "{d}q"]
     nodes = itertools.cycle(cluster.nodes)

@@ -90,7 +90,7 @@ class PartBuilder {
     RequireSound(DecodeDataCommand(piece.command, command_).has_value());
     const bool is_large = piece.command.size() > kSharedWriteBytesMax;
     if (command_.kind != DataCommand::Kind::kTransaction) return AddCommand(command_, is_large);
-    RequireSound(command_.watched.empty());
+    RequireSound(command_.watched.empty() && piece.kind == PieceKind::kWhole);
     DataCommand inner;
     return std::ranges::all_of(command_.commands, [&](std::string_view bytes) {
       RequireSound(DecodeDataCommand(bytes, inner).has_value());
@@ -101,7 +101,8 @@ class PartBuilder {
   bool AddCommand(const DataCommand& command, bool is_large) {
     RequireSound(command.kind == DataCommand::Kind::kClient);
     const CommandSpec* const spec = DataCommandTable().Resolve(command.arguments).value_or(nullptr);
-    RequireSound(spec != nullptr && IsCommandOfClient(*spec));
+    RequireSound(spec != nullptr && spec->run != nullptr && spec->data.slots == nullptr &&
+                 IsCommandOfClient(*spec) && !Has(spec->flags, CommandFlag::kBlocking));
     for (const std::string_view key : KeysOf(*spec, command.arguments)) {
       if (!AddKey(MarkOf(key), is_large && spec->IsWrite())) return false;
       // Such a client is not served while a key of it is parked, and could starve.
@@ -176,6 +177,7 @@ class PartRunner {
     std::erase_if(*pieces, [&](const Piece& piece) {
       return std::ranges::binary_search(order.left_out, piece.unit);
     });
+    RequireSound(pieces_run <= pieces->size());
     std::string replies(rest);
     pieces_run += RunPieces(std::span(*pieces).subspan(pieces_run), order.time, replies);
     if (pieces_run < pieces->size()) {

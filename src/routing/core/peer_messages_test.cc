@@ -39,7 +39,7 @@ TEST(PeerMessagesTest, EachKindOfRequestDecodesToItsType) {
 }
 
 TEST(PeerMessagesTest, WhatIsUnknownIsNoRequest) {
-  EXPECT_FALSE(DecodePeerRequest(ReleasedRequest(5)).has_value());
+  EXPECT_FALSE(DecodePeerRequest(ReleasedRequest(6)).has_value());
   EXPECT_TRUE(
       std::holds_alternative<std::monostate>(DecodePeerRequest(std::string(1, '\0')).value()));
 }
