@@ -54,9 +54,11 @@ add_library(seshat_sim_lib STATIC
   write_census.cc
   world.cc
   story.cc
+  contention_story.cc
   database_story.cc
   mixed_story.cc
   order_story.cc
+  pair_story.cc
   relay_story.cc
   shard_checks.cc
   shard_operator.cc

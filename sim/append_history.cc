@@ -77,6 +77,8 @@ std::string Tell(const PrecedenceEdge& edge, std::size_t one, std::size_t other)
              fmt::format("it appended {} to {}, which {} read", edge.value, edge.key, other);
     case Precedence::kAppend:
       return before + fmt::format("its append to {} is followed by {}", edge.key, edge.value);
+    case Precedence::kPipeline:
+      return before + "it was ahead in their pipeline";
     case Precedence::kRealTime:
     case Precedence::kImplied:
       break;
@@ -105,8 +107,9 @@ class HistoryCheck {
     }
     AddAppendOrder();
     AddRealTime();
+    AddPipelineOrder();
     const PrecedenceGraph::Cycle cycle = graph_.FindCycle();
-    return cycle.empty() ? std::nullopt : Anomaly(TellCycle(cycle));
+    return cycle.empty() ? CheckLengths() : Anomaly(TellCycle(cycle));
   }
 
  private:
@@ -193,6 +196,24 @@ class HistoryCheck {
     return std::nullopt;
   }
 
+  Anomaly CheckLengths() const {
+    for (const auto& [returned, i] : done_) {
+      for (const AppendOperation& operation : At(i).operations) {
+        if (operation.length == 0) continue;
+        const AppendedList& list = lists_.at(operation.key);
+        const std::uint64_t value = operation.values.front();
+        if (operation.length > list.order.size() ? !list.appends.at(value).is_read
+                                                 : list.order[operation.length - 1] == value) {
+          continue;
+        }
+        return fmt::format("an append is not where its reply said: {} at {} in {}:\n  {}\n  {}",
+                           value, operation.length, operation.key, Tell(At(i)),
+                           Tell(At(list.reader)));
+      }
+    }
+    return std::nullopt;
+  }
+
   static std::uint32_t WriterOf(const AppendedList& list, std::uint64_t value) {
     return list.appends.at(value).transaction;
   }
@@ -262,6 +283,18 @@ class HistoryCheck {
       const auto later = std::ranges::lower_bound(done_, std::pair(At(i).called, 0U));
       if (later == done_.begin()) continue;
       graph_.Add(moment(static_cast<std::size_t>(later - done_.begin()) - 1), {.to = i});
+    }
+  }
+
+  // A write of unknown outcome may still be applied after the commands behind it.
+  void AddPipelineOrder() {
+    std::map<std::uint64_t, std::uint32_t> last_done;  // by pipeline
+    for (std::uint32_t i = 0; i < history_.size(); ++i) {
+      const std::uint64_t pipeline = At(i).pipeline;
+      if (pipeline == 0) continue;
+      if (const auto ahead = last_done.find(pipeline); ahead != last_done.end())
+        graph_.Add(ahead->second, {.to = i, .why = Precedence::kPipeline});
+      if (At(i).outcome == TransactionOutcome::kDone) last_done[pipeline] = i;
     }
   }
 

@@ -5,6 +5,7 @@
 // circle, no order of the transactions explains what the clients saw.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -19,6 +20,7 @@ struct AppendOperation {
   bool is_append = false;  // or a read
   std::string key = {};
   std::vector<std::uint64_t> values = {};  // the one appended, or all that were read
+  std::size_t length = 0;                  // of the list after the append, if its reply says so
 };
 
 enum class TransactionOutcome { kDone, kNotApplied, kUnknown };
@@ -29,6 +31,9 @@ struct AppendTransaction {
   SimTime returned{0};  // only when done
   TransactionOutcome outcome = TransactionOutcome::kUnknown;
   std::vector<AppendOperation> operations = {};  // what was read counts only when done
+  // Those with the same number, other than 0, were sent over one connection in the order of the
+  // history. One that is done comes before the later ones.
+  std::uint64_t pipeline = 0;
 
   bool IsRead() const;
 };
@@ -36,7 +41,7 @@ struct AppendTransaction {
 // The first thing that no order of the transactions explains, in words, or nothing:
 //   - a read shows what nobody appended, or what a transaction did that was not applied, or half of
 //     a transaction, or one append twice, or not what its own transaction appended before it;
-//   - two reads show one list in different orders;
+//   - two reads show one list in different orders, or an append is not where its reply said;
 //   - transactions come before one another in a circle. It is named as in the literature: G0
 //     (appends alone), G1c (appends and reads of them), G-single (one read misses an append), G2
 //     (several do); "in real time" if it takes that one had returned before another was called.

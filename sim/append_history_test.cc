@@ -66,6 +66,32 @@ TEST(AppendHistoryTest, AnUnknownTransactionMayHaveHappenedLateOrNever) {
   EXPECT_EQ(FindAnomaly(history), std::nullopt);
 }
 
+TEST(AppendHistoryTest, APipelineTakesEffectInItsOrderUnlessAnOutcomeIsUnknown) {
+  AppendTransactions history{Done(0, 9, {Append("x", 1)}), Done(0, 9, {Append("y", 2)}),
+                             Done(0, 9, {Read("x", {}), Read("y", {2})})};
+  EXPECT_EQ(FindAnomaly(history), std::nullopt);
+
+  history[0].pipeline = history[1].pipeline = 1;
+  EXPECT_THAT(FindAnomaly(history), Optional(HasSubstr("it was ahead in their pipeline")));
+
+  history[0].outcome = TransactionOutcome::kUnknown;
+  history.push_back(Done(10, 11, {Read("x", {1})}));
+  EXPECT_EQ(FindAnomaly(history), std::nullopt);
+}
+
+TEST(AppendHistoryTest, AnAppendIsWhereItsReplySaid) {
+  AppendTransactions history{Done(0, 9, {Append("x", 1)}), Done(0, 9, {Append("x", 2)}),
+                             Done(0, 9, {Read("x", {1, 2})})};
+  std::size_t& length = history[1].operations[0].length;
+
+  length = 2;
+  EXPECT_EQ(FindAnomaly(history), std::nullopt);
+  for (const std::size_t wrong : {1U, 3U}) {
+    length = wrong;
+    EXPECT_THAT(FindAnomaly(history), Optional(HasSubstr("not where its reply said")));
+  }
+}
+
 TEST(AppendHistoryTest, WhatOneReadShowsIsChecked) {
   const AppendTransaction two = Done(0, 9, {Append("x", 1), Append("x", 2)});
   const std::vector<std::pair<AppendTransactions, std::string>> cases{

@@ -13,6 +13,8 @@ namespace {
 // A few seconds' work. Few histories need more, and say so: many unknown writes that fit one reply.
 constexpr std::size_t kPossibilitiesMax = 10'000;
 constexpr Duration kTtlClientPauseMax = std::chrono::milliseconds(60);
+constexpr Duration kRushLength = std::chrono::milliseconds(20);
+constexpr Duration kRushPauseMax = std::chrono::microseconds(500);
 
 }  // namespace
 
@@ -35,7 +37,8 @@ SimClients::SimClients(SimScheduler& scheduler, std::vector<SimNode*> nodes, Clo
          .relay = RelayStory(relays_),
          .token = TokenStory(tokens_),
          .functions = FunctionStory(functions_),
-         .expiry = ExpiryStory(scheduler, clocks, expiry_histories_, options.spreads_keys)});
+         .expiry = ExpiryStory(scheduler, clocks, expiry_histories_, options.spreads_keys),
+         .contention = ContentionStory(scheduler, contention_)});
   }
 }
 
@@ -60,6 +63,11 @@ void SimClients::UseOnly(const std::vector<SimNode*>& nodes) {
   for (Client& client : clients_) GiveUp(client);
 }
 
+void SimClients::SpareDatabases() {
+  spares_databases_ = true;
+  for (Client& client : clients_) client.pairs.SpareDatabases();
+}
+
 void SimClients::DemandReplies() {
   is_stopped_ = false;
   demands_replies_ = true;
@@ -73,10 +81,20 @@ bool SimClients::IsAwaitingReplies() const {
   });
 }
 
+// A rush makes commands overlap, and the longer pauses between rushes keep a run as cheap as
+// others.
+Duration SimClients::DrawPause(const Client& client) {
+  if (UsesTtls(client)) return scheduler_.Between(Duration(0), kTtlClientPauseMax);
+  if (!options_.contends) return scheduler_.Between(Duration(0), options_.pause_max);
+  const Duration period = 10 * options_.pause_max;
+  const Duration phase = scheduler_.now() % period;
+  if (phase < kRushLength) return scheduler_.Between(Duration(0), kRushPauseMax);
+  return std::min(period - phase, scheduler_.Between(Duration(0), period));
+}
+
 void SimClients::Next(Client& client) {
   const std::uint64_t pipeline = ++client.pipeline;
-  const Duration pause_max = UsesTtls(client) ? kTtlClientPauseMax : options_.pause_max;
-  scheduler_.After(scheduler_.Between(Duration(0), pause_max), [this, &client, pipeline] {
+  scheduler_.After(DrawPause(client), [this, &client, pipeline] {
     if (!is_stopped_ && client.pipeline == pipeline) BeginPipeline(client);
   });
 }
@@ -124,6 +142,11 @@ Story* SimClients::ChooseStory(Client& client) {
   if (UsesTtls(client)) {
     client.expiry.AllowWrites(MayWrite(client));
     return &client.expiry;
+  }
+  if (options_.contends && random.Chance(3, 4)) {
+    if (random.Chance(1, 6)) return &client.pairs;
+    client.contention.AllowWrites(MayWrite(client));
+    return &client.contention;
   }
   // Some do nothing else, and so are not held up when shard 1 is out of reach.
   if (options_.calls_functions && client.number % 2 == 0) return &client.functions;
@@ -267,6 +290,10 @@ void SimClients::GiveUp(Client& client) {
     CountUnknown(std::move(request));
   }
   Next(client);
+}
+
+std::optional<std::string> SimClients::FindAppendAnomaly() const {
+  return FindAnomaly(append_history_).or_else([this] { return FindAnomaly(contention_.history); });
 }
 
 LinearizabilityReport SimClients::CheckHistory() const {

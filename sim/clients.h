@@ -13,6 +13,7 @@
 
 #include "append_history.h"
 #include "append_workload.h"
+#include "contention_story.h"
 #include "database_story.h"
 #include "expiry_story.h"
 #include "function_story.h"
@@ -21,6 +22,7 @@
 #include "node.h"
 #include "order_story.h"
 #include "page_story.h"
+#include "pair_story.h"
 #include "probe.h"
 #include "relay_story.h"
 #include "retry_story.h"
@@ -39,6 +41,7 @@ struct SimClientOptions {
   bool spreads_keys = false;     // commands use keys of different slots together
   bool replaces_pages = false;   // PageStory
   bool calls_functions = false;  // FunctionStory
+  bool contends = false;  // ContentionStory and PairStory, mostly in short rushes of all clients
 };
 
 // Each client has one connection and one pipeline of a few commands under way at a time. When its
@@ -57,7 +60,7 @@ class SimClients {
   // From now on only these nodes are asked, and by as many writes as usual.
   void UseOnly(const std::vector<SimNode*>& nodes);
   // No more FLUSHDB and SWAPDB: each makes the moves of slots begin again.
-  void SpareDatabases() { spares_databases_ = true; }
+  void SpareDatabases();
   // Most commands are those of TokenStory, so that several fall within one slow read.
   void FavorTokens() { favors_tokens_ = true; }
   // Goes on after Stop. Every command must now be answered in time, and none be refused.
@@ -72,7 +75,8 @@ class SimClients {
   // Whether an order of events explains what clients saw.
   LinearizabilityReport CheckHistory() const;
   // What no order of the transactions on lists explains.
-  std::optional<std::string> FindAppendAnomaly() const { return FindAnomaly(append_history_); }
+  std::optional<std::string> FindAppendAnomaly() const;
+  std::uint64_t CountContendedTransactions() const { return contention_.history.size(); }
   const ExpiryHistories& expiry_histories() const { return expiry_histories_; }
   std::uint64_t writes_acknowledged() const { return writes_acknowledged_; }
   std::uint64_t reads_answered() const { return reads_answered_; }
@@ -104,6 +108,8 @@ class SimClients {
     TokenStory token;
     FunctionStory functions;
     ExpiryStory expiry;
+    ContentionStory contention;
+    PairStory pairs = {};
     DatabaseStory database = {};
     PageStory pages = {};
     MixedStory mixed = {};
@@ -113,6 +119,7 @@ class SimClients {
 
   bool UsesTtls(const Client& client) const { return client.number > options_.clients; }
   void EndOrBeginLull();
+  Duration DrawPause(const Client& client);
   void Next(Client& client);
   void BeginPipeline(Client& client);
   bool Connect(Client& client);
@@ -145,6 +152,7 @@ class SimClients {
   Relays relays_;
   SharedTokens tokens_;
   SharedFunctions functions_;
+  SharedContention contention_;
   ExpiryHistories expiry_histories_;
   std::vector<Client> clients_;
   std::vector<ClientOperation> history_;

@@ -10,7 +10,7 @@
 namespace seshat {
 
 std::vector<CommandText> DatabaseStory::Choose(Random& random, std::size_t client) {
-  const std::size_t first = 1 + 2 * (client % 7);  // at most seven clients write
+  const std::size_t first = 1 + 2 * (client % 6);  // six clients write; PairStory has 14 and 15
   return {{"SELECT", fmt::to_string(first + (is_swapped_ ? 1 : 0))},
           ChooseCommand(random, first),
           {"SELECT", "0"}};

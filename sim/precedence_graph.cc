@@ -13,7 +13,7 @@ namespace {
 constexpr std::uint32_t kNone = std::numeric_limits<std::uint32_t>::max();
 
 // How many steps there are of each kind, the weakest charge first. The least is the gravest.
-using Cost = std::array<std::uint32_t, 4>;
+using Cost = std::array<std::uint32_t, 5>;
 
 void AddTo(Cost& cost, Precedence why) {
   if (why != Precedence::kImplied) ++cost.at(static_cast<std::size_t>(why));

@@ -13,6 +13,7 @@ namespace seshat {
 // Why one comes before another, from the weakest charge against a database to the gravest.
 enum class Precedence : std::uint8_t {
   kRealTime,      // it had returned before the other was called
+  kPipeline,      // it was ahead of the other in one pipeline
   kMissedAppend,  // it read a list without what the other appended
   kSeenAppend,    // the other read what it appended
   kAppend,        // the other appended to the same list later

@@ -1,5 +1,7 @@
 #include "token_story.h"
 
+#include <utility>
+
 #include <fmt/format.h>
 
 #include "key_model.h"
@@ -46,7 +48,9 @@ std::vector<CommandText> TokenStory::Choose(Random& random, std::size_t /*client
   }
   was_written_ = tokens_.exists.at(token_);
   if (step_ == Step::kFindToken) return {{"EXISTS", one, other}};
-  return {ChooseForBrief(random)};
+  CommandText command = ChooseForBrief(random);
+  if (step_ != Step::kKeep || random.Chance(1, 2)) return {std::move(command)};
+  return {{"MULTI"}, {"SET", command[4], "1", "PX", "1000"}, {"PERSIST", command[3]}, {"EXEC"}};
 }
 
 CommandText TokenStory::ChooseForBrief(Random& random) {
@@ -72,7 +76,7 @@ CommandText TokenStory::ChooseForBrief(Random& random) {
 
 std::optional<std::string> TokenStory::Judge(const std::vector<CommandText>& sent,
                                              const std::vector<Reply>& replies) {
-  const Reply& reply = replies.front();
+  const Reply& reply = replies.back();
   if (IsOfCluster(reply)) return std::nullopt;
   if (reply.IsError()) return sent.front().front() + " of a token answers " + ToString(reply);
   switch (step_) {
@@ -92,7 +96,8 @@ std::optional<std::string> TokenStory::Judge(const std::vector<CommandText>& sen
       break;
     case Step::kKeep:
       tokens_.settled.insert(brief_);
-      if (reply.integer == 1) tokens_.kept.insert(brief_);
+      if ((reply.items.empty() ? reply : reply.items.back()).integer == 1)
+        tokens_.kept.insert(brief_);
       break;
     case Step::kGetInLog:
       if (reply.text.empty()) tokens_.gone.insert(brief_);
@@ -105,7 +110,7 @@ std::optional<std::string> TokenStory::Judge(const std::vector<CommandText>& sen
     }
   }
   if (!tokens_.kept.contains(brief_) || !tokens_.gone.contains(brief_)) return std::nullopt;
-  return "a script across shards removes the TTL of a key that has expired";
+  return "a write across shards removes the TTL of a key that has expired";
 }
 
 }  // namespace seshat

@@ -4,7 +4,7 @@
 // one of its two names. One token is a list that is long enough to be staged. Other keys are
 // written once, with a short TTL: who has been told that one is gone never sees it again, and
 // nobody sees it together with the note that a script has written after it was gone. A key
-// whose TTL a script has removed is never seen to be gone.
+// whose TTL a script or EXEC has removed is never seen to be gone.
 #pragma once
 
 #include <array>

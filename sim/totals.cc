@@ -27,6 +27,7 @@ void AddShards(const ShardCounts& more, ShardCounts& sum) {
   sum.joins += more.joins;
   sum.leaves += more.leaves;
   sum.commits += more.commits;
+  sum.contended += more.contended;
   sum.restores += more.restores;
 }
 
@@ -36,9 +37,10 @@ std::string DescribeShards(const ShardCounts& counts) {
   if (counts.moves + counts.commits == 0) return "";
   return fmt::format(
       "shards: {} moves of slots ({} splits, {} merges), {} moves of replicas, {} removals, {} "
-      "joins, {} leaves, {} commits across shards, {} restores\n",
+      "joins, {} leaves, {} commits across shards, {} transactions on contended keys, {} "
+      "restores\n",
       counts.moves, counts.splits, counts.merges, counts.placements, counts.removals, counts.joins,
-      counts.leaves, counts.commits, counts.restores);
+      counts.leaves, counts.commits, counts.contended, counts.restores);
 }
 
 void Totals::Add(const SimReport& report) {

@@ -70,6 +70,7 @@ SimReport SimWorld::Run() {
   report.not_applied = clients_->not_applied();
   report.outcomes_unknown = clients_->outcomes_unknown();
   report.ttl_operations = clients_->expiry_histories().CountAnswered();
+  report.shards.contended = clients_->CountContendedTransactions();
   report.jobs = jobs_->ledger().CountAcknowledged();
   report.jobs_excused = report.failure ? 0 : jobs_->ledger().CountMissing();
   report.simulated = scheduler_.now();
@@ -146,6 +147,7 @@ void SimWorld::Populate(std::size_t count, const std::function<void(SimNodeOptio
   clients.replaces_pages = personality_.has_slow_apply;
   clients.spreads_keys = options_.HasShards();
   clients.calls_functions = clients.spreads_keys && options_.seed % 4 == 0;
+  clients.contends = clients.spreads_keys && options_.seed % 2 == 1;
   // That mode has writers of its own, and replays each entry many times.
   if (options_.mode == SimMode::kArchive) clients.pause_max *= 10;
   if (!clients.spreads_keys) {

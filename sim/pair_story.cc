@@ -1,0 +1,49 @@
+#include "pair_story.h"
+
+#include <fmt/format.h>
+
+#include "timed_writes.h"
+
+namespace seshat {
+
+std::vector<CommandText> PairStory::Choose(Random& random, std::size_t client) {
+  return {{"SELECT", random.Chance(1, 4) ? "14" : "15"},
+          ChooseCommand(random, client),
+          {"SELECT", "0"}};
+}
+
+CommandText PairStory::ChooseCommand(Random& random, std::size_t client) {
+  const std::uint64_t pair = random.Below(2);
+  const std::string one = fmt::format("pair{}{{a}}", pair);
+  const std::string other = fmt::format("pair{}{{{}}}", pair, "bc"[pair]);
+  const std::string value = fmt::format("{}.{}", client, ++writes_);
+  const std::uint64_t choice = random.Below(32);
+  if (choice < 2 && !spares_databases_)
+    return choice == 0 ? CommandText{"FLUSHDB"} : CommandText{"SWAPDB", "14", "15"};
+  if (choice < 4) {
+    // In the mode `archive`, one shard's share exceeds a limit.
+    const std::string padding(TimedWrites::kKeyBytesMax, 'k');
+    return {"MSET", one, value, other, value, one + padding + "1", "", one + padding + "2", ""};
+  }
+  if (choice < 13) return {"MSET", one, value, other, value};
+  if (choice < 20) return {"DEL", one, other};
+  if (choice < 23) return {"MGET", one, other};
+  if (choice < 25) return {"EXISTS", one, other};
+  return {"DBSIZE"};
+}
+
+std::optional<std::string> PairStory::Judge(const std::vector<CommandText>& sent,
+                                            const std::vector<Reply>& replies) {
+  const CommandText& command = sent[1];
+  const Reply& reply = replies[1];
+  const bool is_oversized = command.size() > 5;
+  if (IsOfCluster(reply) || is_oversized) return std::nullopt;
+  const bool is_whole = command.front() == "MGET" && reply.items.size() == 2
+                            ? reply.items[0].text == reply.items[1].text
+                            : reply.integer % 2 == 0;
+  if (reply.IsError()) return command.front() + " of a pair answers " + ToString(reply);
+  if (is_whole) return std::nullopt;
+  return fmt::format("{} finds half of a pair: {}", command.front(), ToString(reply));
+}
+
+}  // namespace seshat
