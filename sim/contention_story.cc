@@ -73,6 +73,7 @@ std::vector<CommandText> ContentionStory::NextCommands(Random& random, std::size
   } else {
     // Most pipelines have no script, and so need no coordinator.
     const bool is_plain = random.Chance(3, 4);
+    if (may_write_ && random.Chance(1, 24)) AddOverBudget(random, client);
     for (std::uint64_t i = random.Chance(1, 2) ? 1 : 2 + random.Below(5); i > 0; --i)
       AddAny(random, is_plain);
   }
@@ -80,11 +81,11 @@ std::vector<CommandText> ContentionStory::NextCommands(Random& random, std::size
   ++shared_.last_pipeline;
   for (Request& request : requests_) {
     request.place = shared_.history.size();
-    shared_.history.push_back({.where = fmt::format("client {}, {}", client,
-                                                    request.commands.back().front()),
-                               .called = scheduler_.now(),
-                               .operations = std::move(request.operations),
-                               .pipeline = shared_.last_pipeline});
+    shared_.history.push_back(
+        {.where = fmt::format("client {}, {}", client, request.commands.back().front()),
+         .called = scheduler_.now(),
+         .operations = std::move(request.operations),
+         .pipeline = shared_.last_pipeline});
     commands.append_range(request.commands);
   }
   return commands;
@@ -108,11 +109,14 @@ AppendOperation ContentionStory::DrawOperation(Random& random, bool appends) {
 }
 
 void ContentionStory::AddAny(Random& random, bool is_plain) {
-  if (!is_plain && random.Chance(1, 2))
-    return AddTransaction(random, random.Chance(1, 4) ? Form::kWatchedExec : Form::kScript);
+  if (!is_plain && random.Chance(1, 2)) {
+    requests_.push_back(
+        DrawTransaction(random, random.Chance(1, 4) ? Form::kWatchedExec : Form::kScript));
+    return;
+  }
   const std::uint64_t choice = random.Below(12);
   if (choice < 2) return AddMGet(random);
-  if (choice < 4) return AddTransaction(random, Form::kExec);
+  if (choice < 4) return requests_.push_back(DrawTransaction(random, Form::kExec));
   if (choice == 4 && may_write_ && !shared_.is_stamping) return AddMSet();
   if (choice < 8 && may_write_ && !shared_.empty_feeds.empty()) return AddFeeding();
   AddCommand(DrawOperation(random, may_write_ && random.Chance(3, 4)));
@@ -145,7 +149,7 @@ void ContentionStory::AddMSet() {
   requests_.push_back(std::move(request));
 }
 
-void ContentionStory::AddTransaction(Random& random, Form form) {
+ContentionStory::Request ContentionStory::DrawTransaction(Random& random, Form form) {
   Request request{.form = form};
   const bool watches = form == Form::kWatchedExec;
   if (watches) {
@@ -162,7 +166,18 @@ void ContentionStory::AddTransaction(Random& random, Form form) {
       request.commands.push_back(CommandOf(operation));
     request.commands.push_back({"EXEC"});
   }
-  requests_.push_back(std::move(request));
+  return request;
+}
+
+// A shard that has to roll a command back pauses there, even within a transaction. The set is
+// absent when the pipeline is parked, so the read looks cheap then.
+void ContentionStory::AddOverBudget(Random& random, std::size_t client) {
+  const std::string key = fmt::format("set{{{}}}:{}", "ab"[random.Below(2)], client);
+  requests_.push_back({.form = Form::kUnchecked, .commands = {{"SADD", key, "member"}}});
+  Request& exec = requests_.emplace_back(DrawTransaction(random, Form::kExec));
+  exec.commands.insert(exec.commands.begin() + 2, {"SRANDMEMBER", key, "-3000000"});
+  exec.is_over_budget = true;
+  requests_.push_back({.form = Form::kUnchecked, .commands = {{"DEL", key}}});
 }
 
 void ContentionStory::AddBlocking(Random& random) {
@@ -200,8 +215,12 @@ std::optional<std::string> ContentionStory::OnReply(const Reply& reply) {
   requests_.pop_front();
   AppendTransaction& transaction = shared_.history[request.place];
   transaction.returned = scheduler_.now();
-  if (SaysNotApplied(reply)) transaction.outcome = TransactionOutcome::kNotApplied;
-  const bool fits = IsOfCluster(reply) || (!reply.IsError() && Finish(request, transaction));
+  const bool is_rolled_back =
+      request.is_over_budget && reply.text.ends_with("limits.command_bytes_max); not applied");
+  if (SaysNotApplied(reply) || is_rolled_back)
+    transaction.outcome = TransactionOutcome::kNotApplied;
+  const bool fits =
+      IsOfCluster(reply) || is_rolled_back || (!reply.IsError() && Finish(request, transaction));
   OnEnded(request);
   if (fits) return std::nullopt;
   return fmt::format("{} is answered {}", ShortText(request.commands), ToString(reply));
@@ -240,8 +259,13 @@ bool ContentionStory::Finish(Request& request, AppendTransaction& transaction) {
         reply.items.insert(reply.items.begin(), request.replies[1]);
       }
       break;
-    case Form::kMGet:
     case Form::kExec:
+      if (request.is_over_budget && reply.items.size() > 1)
+        reply.items.erase(reply.items.begin() + 1);
+      break;
+    case Form::kUnchecked:
+      return true;
+    case Form::kMGet:
     case Form::kScript:
       break;
   }

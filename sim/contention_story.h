@@ -55,23 +55,35 @@ class ContentionStory final : public Story {
   void GiveUp() override;
 
  private:
-  enum class Form { kCommand, kMGet, kMSet, kExec, kWatchedExec, kScript, kBlocking, kFeedLength };
+  enum class Form {
+    kCommand,
+    kMGet,
+    kMSet,
+    kExec,
+    kWatchedExec,
+    kScript,
+    kBlocking,
+    kFeedLength,
+    kUnchecked
+  };
   struct Request {
     Form form = Form::kCommand;
     std::vector<AppendOperation> operations = {};
     std::vector<CommandText> commands = {};
     std::size_t place = 0;  // in the history
     std::vector<Reply> replies = {};
+    bool is_over_budget = false;  // the second command of its EXEC
   };
 
   std::string DrawKey(Random& random, bool is_string) const;
   std::string StampKey(std::size_t which) const;
   AppendOperation DrawOperation(Random& random, bool appends);
+  Request DrawTransaction(Random& random, Form form);
   void AddAny(Random& random, bool is_plain);
   void AddCommand(AppendOperation operation);
   void AddMGet(Random& random);
   void AddMSet();
-  void AddTransaction(Random& random, Form form);
+  void AddOverBudget(Random& random, std::size_t client);
   void AddBlocking(Random& random);
   void AddFeeding();
 

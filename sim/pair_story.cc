@@ -7,6 +7,14 @@
 namespace seshat {
 
 std::vector<CommandText> PairStory::Choose(Random& random, std::size_t client) {
+  if (random.Chance(1, 8)) {
+    return {{"MULTI"},
+            {"SET", "deadline{a}", "", "PX", "100"},
+            {"SET", "deadline{b}", "", "PX", "100"},
+            {"PEXPIRETIME", "deadline{a}"},
+            {"PEXPIRETIME", "deadline{b}"},
+            {"EXEC"}};
+  }
   return {{"SELECT", random.Chance(1, 4) ? "14" : "15"},
           ChooseCommand(random, client),
           {"SELECT", "0"}};
@@ -34,6 +42,10 @@ CommandText PairStory::ChooseCommand(Random& random, std::size_t client) {
 
 std::optional<std::string> PairStory::Judge(const std::vector<CommandText>& sent,
                                             const std::vector<Reply>& replies) {
+  if (const std::vector<Reply>& results = replies.back().items; results.size() == 4) {
+    if (results[2] == results[3]) return std::nullopt;
+    return "the commands of one transaction run at different times: " + ToString(replies.back());
+  }
   const CommandText& command = sent[1];
   const Reply& reply = replies[1];
   const bool is_oversized = command.size() > 5;

@@ -1,6 +1,7 @@
 // PairStory: all clients write and delete pairs of keys in two shared databases, always both keys
 // of a pair at once. Every command must then find whole pairs, and DBSIZE an even number, whatever
-// the outcomes of the writes and also around FLUSHDB and SWAPDB.
+// the outcomes of the writes and also around FLUSHDB and SWAPDB. In database 0, two keys that get
+// the same TTL in one transaction must have the same deadline.
 #pragma once
 
 #include <cstdint>
