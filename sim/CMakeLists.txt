@@ -59,6 +59,7 @@ add_library(seshat_sim_lib STATIC
   mixed_story.cc
   order_story.cc
   pair_story.cc
+  parked_queue_drill.cc
   relay_story.cc
   shard_checks.cc
   shard_operator.cc

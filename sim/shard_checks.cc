@@ -94,6 +94,7 @@ bool ShardChecks::OnState(GroupId group, const Rows& rows) {
     SESHAT_CHECK(decoded.has_value());
     now.locks.emplace(decoded->holder, *decoded);
   }
+  if (group == kFirstDataGroup) counts_.bundles = applied_.order_count();
   Shard& known = shards_[group];
   const SlotSet taken = now.served.Without(known.served);
   const SlotSet given = known.served.Without(now.served);
@@ -207,8 +208,13 @@ std::optional<std::string> ShardChecks::FindUnrest(const ShardPlacement& placeme
   const auto audit = MakeStateAudit(AuditedRows::kData);
   for (const auto& [key, value] : rows) audit->Add(key, value);
   if (const auto facts = audit->Finish(); !facts) return "is damaged: " + facts.error().message();
-  if (!DecodeAppliedState(rows.at(std::string(kAppliedRowKey)))->garbage.empty())
-    return "has garbage";
+  const Result<AppliedState> applied = DecodeAppliedState(rows.at(std::string(kAppliedRowKey)));
+  if (!applied->garbage.empty()) return "has garbage";
+  if (!applied->shard.parts.empty()) return "has a parked part";
+  if (!applied->shard.orders.empty()) return "has an open order";
+  const auto part = rows.lower_bound(kPartRowPrefix);
+  if (part != rows.end() && part->first.starts_with(kPartRowPrefix))
+    return "has the row of a part that is not parked";
   return FindStrayRow(rows, shard.served, now);
 }
 

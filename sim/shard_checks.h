@@ -5,8 +5,8 @@
 //   - a decided transaction has its locks until each shard has its part, and is kept until then;
 //   - a lock never grows into another;
 //   - the revision of a key never goes back, wherever it moves;
-//   - at rest no lock, decision or foreign key is left, no key is overdue, no page is without its
-//     key, and the shard map agrees with the shards.
+//   - at rest no lock, decision, part, order or foreign key is left, no key is overdue, no page is
+//     without its key, and the shard map agrees with the shards.
 // It reads the rows as docs/formats.md describes them, from the first replica that applies an
 // entry.
 #pragma once

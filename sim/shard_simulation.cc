@@ -14,6 +14,8 @@
 #include <fmt/ranges.h>
 
 #include "archive_checks.h"
+#include "parked_queue_drill.h"
+#include "seshat/cluster/clock_skew.h"
 #include "seshat/raft/group_preload.h"
 #include "seshat/v1/command.pb.h"
 #include "seshat/v1/shard.pb.h"
@@ -209,14 +211,25 @@ class ShardSimulation final : public SimWorld {
         clock_bounds_.OnCorrection(step->correct_clock().offset_ms(),
                                    step->correct_clock().shift_ms());
       }
+      if (step->has_order()) CheckTimeOf(step->order());
       const bool decides = step->decide().writes_size() > 1;
-      if (aims_at_moves_ || (!decides && !step->has_lock()) ||
-          !scheduler_.random().Chance(1, decides ? 20 : 200))
-        continue;
+      const bool is_aim = decides || step->has_lock() || step->has_park() || step->has_order();
+      if (aims_at_moves_ || !is_aim || !scheduler_.random().Chance(1, decides ? 20 : 200)) continue;
       scheduler_.After(Duration(0),
                        [this, coordinator = NodeId(step->id().node()), leader = node.id()] {
                          nemesis_->Interrupt(coordinator, leader);
                        });
+    }
+  }
+
+  // Keys would expire early in a shard whose clock is far behind the bundle's time. A node cannot
+  // tell how long its calls took on the way there, which may double the limit.
+  void CheckTimeOf(const v1::BundleOrder& order) {
+    for (const std::uint64_t shard : order.shards()) {
+      const UnixMillis time = TimeOf(GroupId(shard));
+      if (time == UnixMillis() || order.time_ms() <= time.value + 2 * kClockSkewMsMax) continue;
+      Fail(fmt::format("a bundle's time is {} ms ahead of the clock of shard {}",
+                       order.time_ms() - time.value, shard));
     }
   }
 
@@ -344,7 +357,7 @@ class ShardSimulation final : public SimWorld {
     scheduler_.RunUntil(scheduler_.now() + std::chrono::milliseconds(200));
     clients_->Stop();
     Await([this] { return FindUnrest(); });
-    if (!archive_) return;
+    if (!archive_) return DrillBundles();
     Await([this, committed = archive_->Committed()]() -> std::optional<std::string> {
       if (archive_->HasRestored(committed)) return std::nullopt;
       return "the archive is behind";
@@ -352,6 +365,13 @@ class ShardSimulation final : public SimWorld {
     // Retention must spare what idle shards still need.
     if (scheduler_.random().Chance(1, 4))
       scheduler_.RunUntil(scheduler_.now() + std::chrono::seconds(5));
+  }
+
+  void DrillBundles() {
+    const std::vector<NodeId> members = map_->DesiredVoters();
+    SimNode& node = *nodes_[members[scheduler_.random().Below(members.size())].value() - 1];
+    if (report_.failure || !map_->moves.empty()) return;
+    if (const auto wrong = DrillParkedQueue(scheduler_, node, report_.shards)) Fail(*wrong);
   }
 
   void Await(const std::function<std::optional<std::string>()>& find_obstacle) {

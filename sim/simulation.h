@@ -48,6 +48,7 @@ struct ShardCounts {
   std::uint64_t joins = 0;  // a node that has joined got its first replica, beside shard 1
   std::uint64_t leaves = 0;
   std::uint64_t commits = 0;    // of clients' transactions across shards
+  std::uint64_t bundles = 0;    // that shard 1 has ordered
   std::uint64_t contended = 0;  // transactions of ContentionStory
   std::uint64_t restores = 0;
 };

@@ -49,6 +49,7 @@ TEST(SimulationTest, ARunWithShardsMovesSlotsAndIsDecidedByItsSeed) {
   EXPECT_EQ(report.failure, std::nullopt);
   EXPECT_GT(report.shards.moves, 0u);
   EXPECT_GT(report.shards.commits, 0u);
+  EXPECT_GT(report.shards.bundles, 0u);
   EXPECT_GT(report.shards.contended, 100u);
   EXPECT_EQ(report.trace_hash, RunSimulation(options).trace_hash);
 }

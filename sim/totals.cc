@@ -27,6 +27,7 @@ void AddShards(const ShardCounts& more, ShardCounts& sum) {
   sum.joins += more.joins;
   sum.leaves += more.leaves;
   sum.commits += more.commits;
+  sum.bundles += more.bundles;
   sum.contended += more.contended;
   sum.restores += more.restores;
 }
@@ -34,13 +35,14 @@ void AddShards(const ShardCounts& more, ShardCounts& sum) {
 }  // namespace
 
 std::string DescribeShards(const ShardCounts& counts) {
-  if (counts.moves + counts.commits == 0) return "";
+  if (counts.moves + counts.commits + counts.bundles == 0) return "";
   return fmt::format(
       "shards: {} moves of slots ({} splits, {} merges), {} moves of replicas, {} removals, {} "
-      "joins, {} leaves, {} commits across shards, {} transactions on contended keys, {} "
+      "joins, {} leaves, {} commits across shards, {} bundles, {} transactions on contended keys, "
+      "{} "
       "restores\n",
       counts.moves, counts.splits, counts.merges, counts.placements, counts.removals, counts.joins,
-      counts.leaves, counts.commits, counts.contended, counts.restores);
+      counts.leaves, counts.commits, counts.bundles, counts.contended, counts.restores);
 }
 
 void Totals::Add(const SimReport& report) {
