@@ -91,7 +91,7 @@ Reply ReplyToOne(const KeyCommand& command, Reply reply) {
 }
 
 // One command for each key.
-std::vector<KeyCommand> Split(const KeyCommand& command) {
+std::vector<KeyCommand> SplitByKey(const KeyCommand& command) {
   std::vector<KeyCommand> parts;
   for (std::size_t i = 0; i < command.keys.size(); ++i) {
     KeyCommand part = command;
@@ -179,14 +179,14 @@ bool FitsOneCommand(const KeyCommand& command) {
 std::vector<CommandText> TextOf(const KeyCommand& command, bool as_transaction) {
   if (!as_transaction) return {TextOfOne(command)};
   std::vector<CommandText> texts{{"MULTI"}};
-  for (const KeyCommand& part : Split(command)) texts.push_back(TextOfOne(part));
+  for (const KeyCommand& part : SplitByKey(command)) texts.push_back(TextOfOne(part));
   texts.push_back({"EXEC"});
   return texts;
 }
 
 Reply ToModel(const KeyCommand& command, bool as_transaction, Reply reply) {
   if (!as_transaction) return ReplyToOne(command, std::move(reply));
-  const std::vector<KeyCommand> parts = Split(command);
+  const std::vector<KeyCommand> parts = SplitByKey(command);
   if (reply.type != Reply::Type::kArray || reply.items.size() != parts.size()) return reply;
   Reply sum = Reply::Integer(0);
   for (std::size_t i = 0; i < parts.size(); ++i) {
