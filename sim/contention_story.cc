@@ -70,6 +70,8 @@ bool IsNullReply(const Reply& reply) {
 std::vector<CommandText> ContentionStory::NextCommands(Random& random, std::size_t client) {
   if (may_write_ && random.Chance(1, 12)) {
     AddBlocking(random);
+  } else if (may_write_ && !shared_.is_stamping && random.Chance(1, 6)) {
+    AddMSet();  // alone, it is answered before the shards have run it
   } else {
     // Most pipelines have no script, and so need no coordinator.
     const bool is_plain = random.Chance(3, 4);
@@ -102,7 +104,7 @@ std::string ContentionStory::StampKey(std::size_t which) const {
 }
 
 AppendOperation ContentionStory::DrawOperation(Random& random, bool appends) {
-  if (!appends && random.Chance(1, 8)) return {.key = StampKey(random.Below(2))};
+  if (!appends && random.Chance(1, 4)) return {.key = StampKey(random.Below(2))};
   AppendOperation operation{.is_append = appends, .key = DrawKey(random, random.Chance(2, 3))};
   if (appends) operation.values = {++shared_.last_value};
   return operation;
