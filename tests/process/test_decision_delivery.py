@@ -1,5 +1,6 @@
 """A slow commit across shards must not multiply its own load."""
 
+import itertools
 import random
 import re
 
@@ -27,7 +28,8 @@ def test_slow_disks_do_not_make_every_replica_deliver_a_decision_again(tmp_path)
 
     def logged_copies(node):
         client, before = node.client(socket_timeout=60), logged_bytes(node)
-        assert client.mset(values)
+        # Unlike MSET, this needs the coordinator.
+        assert client.execute_command("MSETEX", len(values), *itertools.chain(*values.items()))
         # These follow the delivery, the removal of the decision, and any repeated delivery.
         for key in "{a}count", "{b}count", "{a}count":
             client.incr(key)
