@@ -51,6 +51,7 @@ int ServeExitStatus(const Error& error) {
   switch (error.code()) {
     case ErrorCode::kInvalidArgument:     // a bad setting
     case ErrorCode::kFailedPrecondition:  // an unsuitable directory, a removed or refused node
+    case ErrorCode::kCancelled:           // removed while it ran
       return kExitUsage;
     case ErrorCode::kCorruption:
       return ProcessFatalHandler::kExitStatus;
@@ -131,7 +132,12 @@ Result<std::unique_ptr<Node>> StartServedNode(const NodeConfig& config,
   }
   Result<std::unique_ptr<Node>> node =
       Node::Start(config, [&notifier, failure_event](const Error& why) {
-        ReportServeFailure(notifier, "node", "cannot go on: " + why.message());
+        if (why.code() == ErrorCode::kCancelled) {
+          Log(LogLevel::kInfo, "node", why.message());
+          notifier.Status(why.message());
+        } else {
+          ReportServeFailure(notifier, "node", "cannot go on: " + why.message());
+        }
         ::eventfd_write(failure_event, ServeExitStatus(why));
       });
   opened.set_value();

@@ -1,7 +1,8 @@
 seshat_layer(node
   SOURCES
-    membership/cluster_steward.cc membership/joining.cc membership/listener_options.cc
-    membership/member_dialer.cc membership/peer_admission.cc membership/peer_dispatch.cc node.cc
+    membership/cluster_steward.cc membership/joining.cc membership/link_log.cc
+    membership/listener_options.cc membership/member_dialer.cc membership/peer_admission.cc
+    membership/peer_dispatch.cc node.cc
   PUBLIC
     seshat::admin seshat::runtime
   PRIVATE

@@ -172,6 +172,7 @@ class RunningNode final : public Node {
   DiskMeter disk_meter_{clock_};
   ClusterStateSource cluster_;
   PeerDispatch dispatch_;
+  LinkLog link_log_{config_.node_id, config_.join.has_value(), clock_, cluster_};
   NodeIdentity identity_;
   std::unique_ptr<StorageEngine> engine_;
   std::unique_ptr<NodeMemory> memory_;
@@ -315,7 +316,7 @@ Status RunningNode::OpenTransport() {
                                                });
   admission_->SetClusterId(identity_.cluster_id);
   Result<std::unique_ptr<TcpTransport>> transport = TcpTransport::Start(
-      TransportOptionsOf(config_, dispatch_, secrets_->secrets(), Tls()),
+      TransportOptionsOf(config_, dispatch_, link_log_, secrets_->secrets(), Tls()),
       DescribeSelf(config_, identity_), dispatch_, *admission_, clock_, rng_, metrics_);
   if (!transport) {
     return std::unexpected(std::move(transport).error().WithContext("internal_addr"));

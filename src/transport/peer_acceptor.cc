@@ -295,7 +295,8 @@ void InboundStream::WriteHandshake(v1::PeerMessage message) {
 void InboundStream::Refuse(const Error& why) {
   const bool malformed = why.code() == ErrorCode::kCorruption;
   // That a third node cannot be reached is no fault of the one that asks for a relay.
-  if (hello_.relay_to() == 0 || why.code() != ErrorCode::kUnavailable) {
+  const bool is_relay_failure = hello_.relay_to() != 0 && why.code() == ErrorCode::kUnavailable;
+  if (!is_relay_failure && why.code() != ErrorCode::kCancelled) {
     (malformed ? context_->protocol_errors : context_->handshakes_refused).Increment();
     context_->Report(LinkEvent::Kind::kRefusedInbound, NodeId(hello_.node_id()), why.message());
   }

@@ -3,6 +3,7 @@
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 
 #include <netinet/in.h>
 #include <sys/ioctl.h>
@@ -196,6 +197,11 @@ Status PeerConnection::CheckUser() const {
   const ConnectionAddresses& addresses = connection().addresses();
   const Status checked = CheckSameUser(addresses.remote, SplitHostPort(addresses.local));
   if (checked) return {};
+  // A socket that has been closed has no owner.
+  pollfd other_end{.fd = descriptor(), .events = POLLRDHUP, .revents = 0};
+  if (checked.error().code() == ErrorCode::kUnavailable && ::poll(&other_end, 1, 0) > 0) {
+    return MakeError(ErrorCode::kCancelled, "the peer closed the connection");
+  }
   // A node must not give up its cluster because a stranger has taken the port of a peer.
   return MakeError(ErrorCode::kUnavailable,
                    checked.error().message() +

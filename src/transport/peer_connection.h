@@ -74,6 +74,7 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
   int descriptor() const { return socket_->connection().descriptor(); }
   const Connection& connection() const { return socket_->connection(); }
   // TransportOptions::requires_same_user. Pre: the other end has sent a message.
+  // Errors: kCancelled: the other end has closed the connection since; kUnavailable.
   Status CheckUser() const;
 
   void ResumeReading();

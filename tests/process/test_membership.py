@@ -74,6 +74,14 @@ def remove(cluster, node, by=None):
     wait_for_members(cluster.nodes, sorted(each.id for each in cluster.nodes))
 
 
+def assert_no_warnings(directory):
+    """In the logs of all nodes, also of those that have left."""
+    lines = [json.loads(line) for log in directory.glob("node-*.log") for line in log.open()]
+    # Each node warns of the variables that only the tests know.
+    assert [line for line in lines
+            if line["level"] not in ("debug", "info") and line["target"] != "config"] == []
+
+
 def start_replacing(old, new, asked):
     """`seshat node replace`, under way: the cluster expects the new node."""
     command = subprocess.Popen(asked.command_to_ask("node", "replace", old, new),
@@ -214,12 +222,15 @@ def test_the_leader_is_removed_with_writes_in_flight(closed):
         remove(closed, leader)
         let_it_run(load)
     load.check_on(closed.nodes[0])
+    assert_no_warnings(closed.directory)
 
 
 def test_a_removal_may_be_asked_of_the_node_that_goes(closed):
     node = join(closed, 4)
 
     remove(closed, node, by=node)
+
+    assert_no_warnings(closed.directory)
 
 
 def test_two_nodes_join_at_once(closed):
@@ -228,6 +239,7 @@ def test_two_nodes_join_at_once(closed):
     closed.wait_ready(nodes, JOIN_DEADLINE_S)
 
     wait_for_members(closed.nodes, [1, 2, 3, 4, 5])
+    assert_no_warnings(closed.directory)
 
 
 def test_one_change_at_a_time(cluster):

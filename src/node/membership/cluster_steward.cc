@@ -370,7 +370,7 @@ Status ClusterSteward::CheckNotRemoved(const ClusterState& state) const {
     return {};
   }
   return MakeError(
-      ErrorCode::kFailedPrecondition,
+      has_been_member_ ? ErrorCode::kCancelled : ErrorCode::kFailedPrecondition,
       fmt::format("node {} was removed from this cluster; data_dir = \"{}\" may be given up, and a "
                   "node on this machine joins again with an empty one and a new id",
                   config_.node_id.value(), config_.data_dir));
@@ -436,6 +436,7 @@ void ClusterSteward::RegisterIfNeeded(const ClusterState& state) {
     own.replaces = known->replaces;
   }
   if (known != nullptr && *known == own) {
+    has_been_member_ = has_been_member_ || !own.is_leaving;
     SetObstacles({});
     return;
   }

@@ -140,6 +140,7 @@ class ClusterSteward {
   bool has_failed_ = false;
   std::set<NodeId> founders_met_;
   bool has_joined_ = false;
+  bool has_been_member_ = false;  // since this start, so a removal is no surprise
   bool has_compared_ = false;
   bool has_compared_limits_ = false;
   bool has_matched_ = false;

@@ -11,35 +11,8 @@
 #include "seshat/telemetry/log.h"
 
 namespace seshat {
-namespace {
 
-LogText TextOf(LinkEvent::Kind kind) {
-  switch (kind) {
-    case LinkEvent::Kind::kConnected:
-      return "connected to a peer";
-    case LinkEvent::Kind::kDisconnected:
-      return "lost a peer";
-    case LinkEvent::Kind::kDialFailed:
-      return "cannot reach a peer";
-    case LinkEvent::Kind::kRefusedInbound:
-      return "refused a peer";
-  }
-  return "";
-}
-
-// Logs what happens on the links between nodes.
-void LogLinkEvent(const LinkEvent& event) {
-  const bool is_good = event.kind == LinkEvent::Kind::kConnected;
-  // What a refused caller has sent may be anything.
-  const bool is_refusal = event.kind == LinkEvent::Kind::kRefusedInbound;
-  const LogText detail = is_refusal ? LogText(event.detail) : LogText::Shareable(event.detail);
-  Log(is_good ? LogLevel::kInfo : LogLevel::kWarn, "transport", TextOf(event.kind),
-      {{"peer", event.peer.value()}, {"detail", detail}});
-}
-
-}  // namespace
-
-TransportOptions TransportOptionsOf(const NodeConfig& config, PeerDispatch& dispatch,
+TransportOptions TransportOptionsOf(const NodeConfig& config, PeerDispatch& dispatch, LinkLog& log,
                                     const SharedSecrets& secrets,
                                     std::shared_ptr<const TlsContext> tls) {
   TransportOptions options;
@@ -58,8 +31,8 @@ TransportOptions TransportOptionsOf(const NodeConfig& config, PeerDispatch& disp
   options.handshake_timeout = std::chrono::milliseconds(config.rpc_timeout_ms);
   options.input_current_until = &dispatch.input_current_until();
   options.input_check_interval = std::chrono::milliseconds(config.heartbeat_ms);
-  options.on_link_event = [&dispatch](const LinkEvent& event) {
-    LogLinkEvent(event);
+  options.on_link_event = [&dispatch, &log](const LinkEvent& event) {
+    log.OnEvent(event);
     if (event.kind == LinkEvent::Kind::kDisconnected) dispatch.OnPeerLost();
   };
   options.on_join = [&dispatch](const PeerHello& from, const std::string& request,

@@ -3,6 +3,7 @@
 
 #include <memory>
 
+#include "membership/link_log.h"
 #include "membership/peer_dispatch.h"
 #include "seshat/base/cluster_secrets.h"
 #include "seshat/config/node_config.h"
@@ -11,8 +12,8 @@
 
 namespace seshat {
 
-// `tls` is null for plain text. Lifetime: `dispatch` outlives the result.
-TransportOptions TransportOptionsOf(const NodeConfig& config, PeerDispatch& dispatch,
+// `tls` is null for plain text. Lifetime: `dispatch` and `log` outlive the result.
+TransportOptions TransportOptionsOf(const NodeConfig& config, PeerDispatch& dispatch, LinkLog& log,
                                     const SharedSecrets& secrets,
                                     std::shared_ptr<const TlsContext> tls);
 TcpServerOptions TcpServerOptionsOf(const NodeConfig& config,
