@@ -104,6 +104,7 @@ ServiceOptions OptionsOfService(const SimNodeOptions& node, std::uint64_t start)
   }
   options.move_chunk_bytes = node.move_chunk_bytes;
   options.move_bytes_per_second_max = node.move_bytes_per_second_max;
+  options.move_changes_bytes_max = node.move_changes_bytes_max;
   return options;
 }
 

@@ -60,6 +60,7 @@ struct SimNodeOptions {
   FeatureLevel feature_level = kFeatureLevelMax;  // without a system group
   std::size_t move_chunk_bytes = ServiceOptions().move_chunk_bytes;
   std::uint64_t move_bytes_per_second_max = 0;
+  std::size_t move_changes_bytes_max = ServiceOptions().move_changes_bytes_max;
   // Calls arrive in order, and a step overtakes another only when that has to be sent again. This
   // makes it common: the node holds each incoming step of a shard for up to so long.
   Duration step_delay_max{0};

@@ -105,6 +105,8 @@ class ShardSimulation final : public SimWorld {
     Random& random = scheduler_.random();
     const std::size_t chunk_bytes = std::size_t{64} << random.Below(8);
     const std::uint64_t bytes_per_second = random.Chance(1, 2) ? 50'000 : 0;
+    // Derived from the seed, so that the recorded seeds keep their other random choices.
+    const std::size_t changes_bytes_max = std::size_t{1000} << (options.seed % 8);
     const Duration step_delay_max = std::chrono::milliseconds(random.Chance(1, 2) ? 3 : 0);
     const Duration lag_max = std::chrono::milliseconds(random.Chance(1, 4) ? 250 : 0);
     const bool balances = random.Chance(1, 4) || options.shards > 1;
@@ -127,6 +129,7 @@ class ShardSimulation final : public SimWorld {
       if (balances) node.balance = HastyBalance(options.shards);
       node.move_chunk_bytes = chunk_bytes * personality_.CopyScale();
       node.move_bytes_per_second_max = bytes_per_second * personality_.CopyScale();
+      node.move_changes_bytes_max = changes_bytes_max * personality_.CopyScale();
       node.step_delay_max = step_delay_max;
       node.lag_max = lag_max;
       node.snapshot_chunk_bytes *= 16;

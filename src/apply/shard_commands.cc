@@ -9,6 +9,7 @@
 #include "clock_steps.h"
 #include "command_runs.h"
 #include "replies/sessions.h"
+#include "seshat/apply/slot_copy.h"
 #include "seshat/keyspace/garbage.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/shard_state.h"
@@ -193,11 +194,21 @@ Reply RunShardStep(Transaction& txn, Arguments args) {
   return Purge(rows, id, step.purge(), *slots);
 }
 
+// The state machine takes the view, because it decides where batches end.
+Reply PinView(Transaction& /*txn*/, Arguments /*args*/) {
+  return Reply::Ok();
+}
+
 }  // namespace
 
 std::span<const CommandSpec> ShardCommands() {
   static constexpr CommandSpec kCommands[] = {
       {kShardStep, 2, CommandFlag::kBetweenNodes | CommandFlag::kWrite, {}, {}, RunShardStep},
+      {.full_name = kPinView,
+       .arity = 2,
+       .flags = CommandFlag::kBetweenNodes | CommandFlag::kWrite,
+       .run = PinView,
+       .level = kFeatureLevelKeptReplies},
   };
   return kCommands;
 }

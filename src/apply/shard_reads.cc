@@ -5,6 +5,7 @@
 #include <string>
 
 #include "command_runs.h"
+#include "moves/foreign_listing.h"
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/shard_messages.h"
 #include "seshat/commands/argument_reading.h"
@@ -204,6 +205,11 @@ std::span<const CommandSpec> ShardReadCommands() {
        .data = kLocks,
        .level = kFeatureLevelBounded},
       {kFetch, 2, CommandFlag::kBetweenNodes, {}, {}, Fetch},
+      {.full_name = kListForeign,
+       .arity = 5,
+       .flags = CommandFlag::kBetweenNodes,
+       .run = ListForeignRows,
+       .level = kFeatureLevelKeptReplies},
       {kReadPart, -2, CommandFlag::kBetweenNodes, {}, {}, ReadPart, {}, kPart},
   };
   return kCommands;

@@ -3,37 +3,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "seshat/apply/shard_messages.h"
+#include "moves/chunk_builder.h"
+#include "moves/slot_sweep.h"
 #include "seshat/base/try.h"
-#include "seshat/keyspace/value.h"
-#include "seshat/v1/shard.pb.h"
 
 namespace seshat {
-namespace {
-
-// What a row costs beside its bytes. It also bounds the number of rows in a chunk.
-constexpr std::size_t kCopiedRowBytes = 96;
-// Only a root with very long keys is larger.
-constexpr std::size_t kUsualRootBytesMax = std::size_t{64} << 10;
-
-// Leaves page 0 in place of the pages of each tree. Returns the bytes of all keys that are left.
-std::size_t ReducePagesToTrees(std::set<std::string>& row_keys) {
-  std::size_t bytes = 0;
-  for (auto next = row_keys.begin(); next != row_keys.end();) {
-    bytes += kCopiedRowBytes + next->size();
-    if (KindOf(*next) != RowKind::kPage) {
-      ++next;
-      continue;
-    }
-    std::string first_page = SiblingPageKey(*next, 0);
-    const std::string end = PrefixEnd(TreePrefix(DatabaseOf(*next), TreeOfRow(*next)));
-    next = row_keys.erase(next, row_keys.lower_bound(end));
-    row_keys.insert(next, std::move(first_page));
-  }
-  return bytes;
-}
-
-}  // namespace
 
 std::vector<std::string> ChangedRows::Select(const KeyspaceBatch& changes,
                                              const AppliedState& before) {
@@ -64,146 +38,154 @@ void ChangedRows::Add(std::vector<std::string> row_keys) {
     const std::size_t bytes = kCopiedRowBytes + row_key.size();
     if (row_keys_->insert(std::move(row_key)).second) bytes_ += bytes;
   }
-  if (bytes_ <= bytes_max_) return;
-  bytes_ = ReducePagesToTrees(*row_keys_);
-  if (bytes_ > bytes_max_ / 2) row_keys_.reset();
+  if (bytes_ > bytes_max_) row_keys_.reset();
 }
 
 void ChangedRows::LoseTrack() {
   const MutexLock lock(mutex_);
-  row_keys_.reset();
+  has_lost_track_ = true;
+}
+
+bool ChangedRows::has_lost_track() const {
+  const MutexLock lock(mutex_);
+  return has_lost_track_;
+}
+
+bool ChangedRows::IsHalfFull() const {
+  const MutexLock lock(mutex_);
+  return bytes_ > bytes_max_ / 2;
 }
 
 std::optional<std::set<std::string>> ChangedRows::Take() {
   const MutexLock lock(mutex_);
-  if (!row_keys_) return std::nullopt;
   bytes_ = 0;
-  return std::exchange(*row_keys_, {});
+  return std::exchange(row_keys_, std::set<std::string>());
 }
 
-SlotCopy::SlotCopy(const StateStore& store, GroupId group, const SlotSet& slots,
+SlotCopy::SlotCopy(const StateStore& store, GroupId group, SlotSet slots,
                    std::size_t changed_bytes_max)
     : store_(store),
       group_(group),
-      slots_(slots),
-      changes_(std::make_shared<ChangedRows>(slots, changed_bytes_max)) {}
+      slots_(std::move(slots)),
+      changes_(std::make_shared<ChangedRows>(slots_, changed_bytes_max)),
+      sweep_(std::make_unique<SlotSweep>(slots_, trees_)) {}
+
+SlotCopy::~SlotCopy() = default;
+
+void SlotCopy::AssumeEmptyTarget() {
+  sweep_->SetListing({.end = SweepPosition::End()});
+}
+
+void SlotCopy::SkipSweep(CopiedTrees trees) {
+  sweep_->SkipAll();
+  trees_ = std::move(trees);
+}
+
+bool SlotCopy::IsSwept() const {
+  return sweep_->is_done();
+}
+
+const SweepPosition* SlotCopy::WantedListing() const {
+  return IsSweeping() && sweep_->NeedsListing() ? &sweep_->position() : nullptr;
+}
+
+Status SlotCopy::AddListing(std::string_view reply) {
+  SESHAT_TRY_ASSIGN(ForeignListing listing, DecodeForeignListing(reply));
+  sweep_->SetListing(std::move(listing));
+  return {};
+}
 
 Status SlotCopy::BeginPass(const DatabasePlaces& places) {
-  const bool is_first = view_ == nullptr;
   // In this order: what the view has beyond these changes is in the next pass again.
   std::optional<std::set<std::string>> changed = changes_->Take();
   SESHAT_TRY_ASSIGN(view_, store_.View(group_));
   SESHAT_TRY_ASSIGN(applied_, ReadAppliedState(*view_));
-  if (!changed || applied_.places != places) {
-    return MakeError(ErrorCode::kUnavailable, "whole databases, or too many keys, have changed");
+  if (changes_->has_lost_track() || applied_.places != places) {
+    return MakeError(ErrorCode::kUnavailable, "whole databases have changed");
   }
-  if (is_first) {
-    for (RowRange& range : RootRanges(slots_, places)) ranges_.push_back(std::move(range));
-    return {};
+  if (!changed && sweep_->position() != SweepPosition()) {
+    ++overflows_;
+    trees_.clear();
+    sweep_ = std::make_unique<SlotSweep>(slots_, trees_);
   }
-  changed_ = *std::move(changed);
+  changed_ = std::move(changed).value_or(std::set<std::string>());
+  is_sweep_paused_ = false;
+  SESHAT_TRY_ASSIGN(const std::optional<std::string> skipped,
+                    sweep_->SetView(*view_, applied_.places));
+  if (skipped) changed_.insert(*skipped);
+  QueueChangedRoots();
+  return {};
+}
+
+void SlotCopy::QueueChangedRoots() {
   // A page may change while its root does not.
-  for (auto& [row_key, tree] : trees_) {
+  for (const auto& [row_key, tree] : trees_) {
     const std::string pages = TreePrefix(DatabaseOf(row_key), tree);
     const auto page = changed_.lower_bound(pages);
-    if (page == changed_.end() || !page->starts_with(pages)) continue;
-    changed_.insert(row_key);
-    if (PageOfRow(*page) == 0) tree = 0;  // the target's copy is replaced
+    if (page != changed_.end() && page->starts_with(pages)) changed_.insert(row_key);
   }
-  for (auto next = changed_.begin(); next != changed_.end();) {
-    const auto row_key = next++;
-    if (KindOf(*row_key) == RowKind::kPage) continue;
-    roots_.push_back({.row_key = std::move(changed_.extract(row_key).value())});
+  while (!changed_.empty() && KindOf(*changed_.begin()) != RowKind::kPage) {
+    std::string row_key = std::move(changed_.extract(changed_.begin()).value());
+    if (sweep_->HasReached(AsSent(row_key))) roots_.push_back({.row_key = std::move(row_key)});
   }
-  return {};
 }
 
 Status SlotCopy::Fill(std::size_t bytes_max, v1::ShardWrite& chunk) {
   chunk.set_revision(applied_.revision.value());
-  bytes_max_ = std::max<std::size_t>(bytes_max, 1);
-  bytes_ = 0;
-  has_begun_tree_ = false;
-  while (bytes_ < bytes_max_ && !IsPassDone()) {
-    if (roots_.empty()) {
-      SESHAT_TRY(FindRoots());
-      continue;
-    }
-    SESHAT_TRY_ASSIGN(const bool is_whole, AddRoot(roots_.front(), chunk));
-    if (!is_whole) break;
-    roots_.pop_front();
+  ChunkBuilder builder(chunk, bytes_max);
+  if (IsSweeping()) {
+    SESHAT_TRY(sweep_->Fill(builder));
+    is_sweep_paused_ = changes_->IsHalfFull();
   }
+  while (builder.HasRoom() && !roots_.empty()) {
+    SESHAT_TRY_ASSIGN(const bool is_whole, AddRoot(roots_.front(), builder));
+    if (is_whole) roots_.pop_front();
+  }
+  has_begun_tree_ = builder.IsFullOfNewTree();
   return {};
 }
 
-Status SlotCopy::FindRoots() {
-  const RowRange range = std::move(ranges_.front());
-  ranges_.pop_front();
-  std::size_t bytes = bytes_;
-  return view_->Scan(range.first, range.end, [&](std::string_view row_key, std::string_view row) {
-    if (bytes >= bytes_max_) {
-      ranges_.push_front({std::string(row_key), range.end});
-      return false;
-    }
-    bytes += kCopiedRowBytes + row_key.size() + row.size();
-    roots_.push_back({.row_key = std::string(row_key), .row = std::string(row)});
-    return true;
-  });
-}
-
-Result<bool> SlotCopy::AddRoot(Root& root, v1::ShardWrite& chunk) {
+Result<bool> SlotCopy::AddRoot(Root& root, ChunkBuilder& chunk) {
   if (!root.row) {
     SESHAT_TRY_ASSIGN(root.row, ReadRow(root.row_key));
   }
-  const int place = DatabaseOf(root.row_key);
-  v1::Root& out = *chunk.add_roots();
-  out.set_row_key(InDatabase(root.row_key, applied_.places.DatabaseAt(place)));
-  bytes_ += kCopiedRowBytes + root.row_key.size() + root.row->size();
-  const std::uint64_t tree = HasSoundHead(*root.row) ? ReadHead(*root.row).tree : 0;
+  const std::uint64_t tree = TreeOfRoot(*root.row);
   if (tree == 0) {
-    out.set_row(*std::move(root.row));
+    chunk.AddRoot(AsSent(root.row_key), *std::move(root.row), /*keeps_pages=*/false);
     trees_.erase(root.row_key);
     return true;
   }
-  out.set_row(*root.row);
-  out.set_keeps_pages(std::exchange(trees_[root.row_key], tree) == tree);
-  if (!out.keeps_pages()) root.next_page = 1;
-  // A new tree gets more room, because the rest of it would have to wait for this chunk.
-  std::size_t end = out.keeps_pages() ? bytes_max_ : bytes_ + bytes_max_;
-  // Each chunk repeats the root, so a large one gets as many bytes of pages.
-  if (root.row->size() > kUsualRootBytesMax) end = std::max(end, bytes_ + root.row->size());
-  bool has_room = true;  // for one page at least
-  const auto add = [&](std::string_view row_key, std::string_view page) {
-    AddPage(out, row_key, page);
-    bytes_ += kCopiedRowBytes + page.size();
-    has_room = bytes_ < end;
-  };
+  const bool keeps_pages = std::exchange(trees_[root.row_key], tree) == tree;
+  chunk.AddRoot(AsSent(root.row_key), *root.row, keeps_pages);
+  if (!keeps_pages) root.next_page = 1;
+  const int place = DatabaseOf(root.row_key);
   const std::string pages = TreePrefix(place, tree);
   if (root.next_page != 0) {
     SESHAT_TRY(view_->Scan(PageRowKey(place, tree, root.next_page), PrefixEnd(pages),
                            [&](std::string_view row_key, std::string_view page) {
-                             add(row_key, page);
+                             chunk.AddPage(PageOfRow(row_key), page);
                              root.next_page = PageOfRow(row_key) + 1;
-                             return has_room;
+                             return chunk.HasRoomForPage();
                            }));
-    has_begun_tree_ = !has_room && !out.keeps_pages();
-    return has_room;
+    return chunk.HasRoomForPage();
   }
   for (auto row_key = changed_.lower_bound(pages);
-       has_room && row_key != changed_.end() && row_key->starts_with(pages);
+       chunk.HasRoomForPage() && row_key != changed_.end() && row_key->starts_with(pages);
        row_key = changed_.erase(row_key)) {
     SESHAT_TRY_ASSIGN(const std::string page, ReadRow(*row_key));
-    add(*row_key, page);
+    chunk.AddPage(PageOfRow(*row_key), page);
   }
-  return has_room;
+  return chunk.HasRoomForPage();
 }
 
 Result<std::string> SlotCopy::ReadRow(const std::string& row_key) const {
   SESHAT_TRY_ASSIGN(Lookup row, view_->Get(row_key, ReadTier::kAnywhere));
-  // The target would take it for a deletion.
-  if (row.outcome == Lookup::Outcome::kFound && row.value.empty()) {
-    return MakeError(ErrorCode::kCorruption, "the row " + PrintableKey(row_key) + " is empty");
-  }
+  if (row.outcome == Lookup::Outcome::kFound && row.value.empty()) return EmptyRowError(row_key);
   return std::move(row.value);
+}
+
+std::string SlotCopy::AsSent(std::string_view row_key) const {
+  return InDatabase(row_key, applied_.places.DatabaseAt(DatabaseOf(row_key)));
 }
 
 std::string PurgeCursorAt(std::string_view row_key) {

@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include "seshat/base/try.h"
-
 namespace seshat {
 namespace {
 
@@ -18,17 +16,20 @@ void PreloadReceiver::OnCall(const ClusterState& state, std::string request, Rep
   if (!decoded) return reply(EncodePreloadReply(std::unexpected(decoded.error())));
   DropOutdated(state);
   if (FindMove(state, decoded->id) == nullptr) return reply(EncodePreloadReply(NotExpected()));
-  if (const Status room = CheckRoom(); !room) return reply(EncodePreloadReply(room));
-  if (decoded->chunk.empty()) return reply(EncodePreloadReply(Open(decoded->id)));
+  if (const Status room = CheckRoom(); !room)
+    return reply(EncodePreloadReply(std::unexpected(room.error())));
+  if (decoded->chunk.empty()) return Open(*decoded, std::move(reply));
   const auto reader = readers_.find(decoded->id.group);
-  if (reader == readers_.end()) return reply(EncodePreloadReply(NotExpected()));
+  if (reader == readers_.end() || reader->second->id() != decoded->id)
+    return reply(EncodePreloadReply(NotExpected()));
   Write(reader->second, std::move(request), std::move(reply));
 }
 
 void PreloadReceiver::DropOutdated(const ClusterState& state) {
   for (auto next = readers_.begin(); next != readers_.end();) {
-    const PreloadId id = (next++)->second->id();
-    if (FindMove(state, id) == nullptr) Drop(id.group);
+    const GroupId group = (next++)->first;
+    const SlotMove* const move = state.MoveOf(group);
+    if (move == nullptr || !move->Preloads(node_)) Drop(group);
   }
 }
 
@@ -39,11 +40,27 @@ const SlotMove* PreloadReceiver::FindMove(const ClusterState& state, const Prelo
   return is_wanted ? move : nullptr;
 }
 
-Status PreloadReceiver::Open(const PreloadId& id) {
-  if (readers_.contains(id.group)) return {};
-  SESHAT_TRY_ASSIGN(auto state, ports_.snapshots->BeginIncoming(id.group));
-  readers_[id.group] = std::make_shared<PreloadReader>(id, std::move(state));
-  return {};
+void PreloadReceiver::Open(const PreloadRequest& request, Replier reply) {
+  const PreloadId& id = request.id;
+  const auto found = readers_.find(id.group);
+  std::shared_ptr<PreloadReader> reader = found == readers_.end() ? nullptr : found->second;
+  if (reader == nullptr || reader->id() != id) {
+    if (reader != nullptr && reader->CanContinue(request.view)) {
+      reader = std::make_shared<PreloadReader>(id, *reader);
+    } else {
+      reader.reset();
+      Drop(id.group);
+      auto state = ports_.snapshots->BeginIncoming(id.group);
+      if (!state) return reply(EncodePreloadReply(std::unexpected(state.error())));
+      reader = std::make_shared<PreloadReader>(id, request.view, *std::move(state));
+    }
+    readers_[id.group] = reader;
+  }
+  if (request.view == LogIndex()) return reply(EncodePreloadReply({}));
+  // The worker may still be adding chunks of the earlier attempt.
+  ports_.snapshot_worker->Post([reader = std::move(reader), reply = std::move(reply)]() mutable {
+    reply(EncodePreloadReply(reader->last_key()));
+  });
 }
 
 void PreloadReceiver::Write(std::shared_ptr<PreloadReader> reader, std::string request,

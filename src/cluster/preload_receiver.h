@@ -22,7 +22,7 @@ class PreloadReceiver : public std::enable_shared_from_this<PreloadReceiver> {
 
   // Pre: the log store has the groups that `state` wants preloaded here.
   void OnCall(const ClusterState& state, std::string request, Replier reply);
-  // Discards the attempts that `state` has superseded.
+  // Discards the rows of the splits that `state` no longer wants preloaded here.
   void DropOutdated(const ClusterState& state);
   // The group must be neither opened nor dropped meanwhile.
   bool IsInstalling(GroupId group) const { return installing_.contains(group); }
@@ -30,7 +30,7 @@ class PreloadReceiver : public std::enable_shared_from_this<PreloadReceiver> {
  private:
   // Null unless `state` wants this attempt preloaded here.
   const SlotMove* FindMove(const ClusterState& state, const PreloadId& id) const;
-  Status Open(const PreloadId& id);
+  void Open(const PreloadRequest& request, Replier reply);
   void Write(std::shared_ptr<PreloadReader> reader, std::string request, Replier reply);
   void Install(PreloadReader& reader, Replier reply);
   void Drop(GroupId group);

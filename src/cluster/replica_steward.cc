@@ -71,7 +71,7 @@ void ReplicaSteward::WatchOwnRemoval(const ClusterState& state) {
 void ReplicaSteward::OnPreloadCall(std::string request, UniqueFunction<void(std::string)> reply) {
   const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
   if (const Status created = CreatePreloaded(*state); !created) {
-    return reply(EncodePreloadReply(created));
+    return reply(EncodePreloadReply(std::unexpected(created.error())));
   }
   preloads_->OnCall(*state, std::move(request), std::move(reply));
 }

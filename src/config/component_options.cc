@@ -70,6 +70,7 @@ static ServiceOptions ConfiguredServiceOptions(const NodeConfig& config) {
   options.proposal_bytes_max = config.limits.proposal_bytes_max;
   options.forward_bytes_max = config.limits.forward_bytes_max;
   options.move_bytes_per_second_max = config.shards.move_bytes_per_second_max;
+  options.move_changes_bytes_max = config.shards.move_changes_bytes_max;
   std::error_code ignored;
   options.config_parameters = {
       {"dir", std::filesystem::weakly_canonical(config.data_dir, ignored).string()},

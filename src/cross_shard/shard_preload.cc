@@ -2,10 +2,13 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <array>
 #include <chrono>
 #include <deque>
 #include <map>
-#include <set>
+#include <memory>
+#include <ranges>
 #include <string>
 #include <utility>
 
@@ -35,20 +38,69 @@ class Preloader {
   Preloader(const ShardCalls& calls, const SlotMove& move, const GroupReplica& source)
       : calls_(calls), move_(move), source_(source) {}
 
-  Future<Reply> Run(const TransactionId& importing, SlotCopy& copy) {
-    const Reply attempt = co_await Propose(ShardChange::Kind::kBeginPreload);
-    SESHAT_CO_TRY(attempt);
-    id_ = {.group = move_.to, .attempt = LogIndex(static_cast<std::uint64_t>(attempt.integer))};
-    SESHAT_CO_TRY(co_await Open());
-    PreloadRows rows(copy.view(), copy.applied(), move_.slots,
+  Future<Reply> Run(const TransactionId& importing, const DatabasePlaces& places, SlotCopy& copy) {
+    if (const auto view = FindPinnedView()) SESHAT_CO_TRY(co_await BeginAttempt(view));
+    const bool continues = ChooseFoundersThatContinue();
+    if (continues) {
+      calls_.env().LogOfShard(
+          LogLevel::kInfo, move_.from,
+          fmt::format("continuing the copy that the nodes of shard {} have", move_.to.value()));
+    } else {
+      SESHAT_CO_TRY(co_await BeginWithNewView());
+    }
+    PreloadRows rows(*view_, applied_, move_.slots,
                      {.index = id_.attempt, .term = kPreloadTerm, .importing = importing});
     SESHAT_CO_TRY(co_await SendRows(rows));
-    copy.SkipFirstPass(rows.TakeTrees());
+    // Only then does `copy` know all that has changed since the view.
+    if (!continues && applied_.places == places) copy.SkipSweep(rows.TakeTrees());
     co_return co_await Found(importing);
   }
 
  private:
-  using Replies = std::map<NodeId, Future<Status>>;
+  using Replies = std::map<NodeId, Future<Result<std::string>>>;
+
+  std::shared_ptr<const StateView> FindPinnedView() const {
+    const std::shared_ptr<const PinnedView> pinned = source_.info->pinned.Load();
+    return pinned != nullptr && pinned->move == move_.id ? pinned->view : nullptr;
+  }
+
+  Future<Reply> BeginWithNewView() {
+    if (!pins_views_) {
+      Result<std::unique_ptr<StateView>> view = calls_.env().ports.store->View(move_.from);
+      if (!view) co_return Reply::Error(view.error().message());
+      co_return co_await BeginAttempt(*std::move(view));
+    }
+    source_.info->pinned.Store(nullptr);
+    const std::string move = std::to_string(move_.id);
+    const std::array<std::string_view, 2> pin = {kPinView, move};
+    SESHAT_CO_TRY(ToReply(co_await calls_.Request(move_.from, ForwardKind::kUpkeep, pin)));
+    SESHAT_CO_TRY(ToReply(co_await calls_.CatchUp(move_.from)));
+    const std::shared_ptr<const StateView> view = FindPinnedView();
+    if (view == nullptr) co_return Reply::Error("this node has no view of the shard");
+    co_return co_await BeginAttempt(view);
+  }
+
+  Future<Reply> BeginAttempt(std::shared_ptr<const StateView> view) {
+    view_ = std::move(view);
+    Result<AppliedState> applied = ReadAppliedState(*view_);
+    if (!applied) co_return Reply::Error(applied.error().message());
+    applied_ = *std::move(applied);
+    const Reply attempt = co_await Propose(ShardChange::Kind::kBeginPreload);
+    SESHAT_CO_TRY(attempt);
+    id_ = {.group = move_.to, .attempt = LogIndex(static_cast<std::uint64_t>(attempt.integer))};
+    co_return co_await Open();
+  }
+
+  // If a majority has a part of the view, leaves out the others, and sets `sent_up_to_`.
+  bool ChooseFoundersThatContinue() {
+    // The group's own rows name the attempt, so they cannot be an earlier one's.
+    std::erase_if(founders_, [](const auto& founder) {
+      return founder.second.empty() || founder.second >= kGroupRowPrefix;
+    });
+    if (2 * founders_.size() <= move_.founders.size()) return false;
+    sent_up_to_ = std::ranges::min(founders_ | std::views::values);
+    return true;
+  }
 
   Future<Reply> Propose(ShardChange::Kind kind) const {
     return calls_.ProposeToSystem(
@@ -56,10 +108,11 @@ class Preloader {
   }
 
   Future<Reply> Open() {
-    const std::string request = EncodePreloadRequest({.id = id_});
+    const std::string request =
+        EncodePreloadRequest({.id = id_, .view = pins_views_ ? applied_.index : LogIndex()});
     const MonotonicTime deadline = calls_.Now() + kOpeningWait;
     for (;;) {
-      founders_ = {move_.founders.begin(), move_.founders.end()};
+      for (const NodeId node : move_.founders) founders_[node].clear();
       const Reply opened = co_await Await(Send(request));
       if (founders_.size() == move_.founders.size() || calls_.Now() >= deadline) co_return opened;
       co_await calls_.SleepUntil(calls_.Now() + kRetryDelay);
@@ -68,7 +121,7 @@ class Preloader {
 
   Future<Reply> SendRows(PreloadRows& rows) {
     const ServiceOptions& options = calls_.env().options;
-    PreloadWriter writer(id_, chunk_bytes_);
+    PreloadWriter writer(id_, chunk_bytes_, /*continues=*/!sent_up_to_.empty());
     std::deque<Replies> in_flight;
     while (!writer.is_done()) {
       if (calls_.is_stopping() || !source_.group->IsLeader() || source_.info->hints.is_closed()) {
@@ -99,6 +152,7 @@ class Preloader {
     Executor& executor = env.ports.bulk != nullptr ? *env.ports.bulk : calls_.lane().executor();
     executor.Post([this, &rows, &writer, done = calls_.lane().Bind(PromiseOf(request))]() mutable {
       const auto add = [&](std::string_view row_key, std::string_view row) {
+        if (row_key <= sent_up_to_) return;  // it was only read to be counted
         writer.Add(row_key, row);
         bytes_read_ += row_key.size() + row.size();
       };
@@ -112,7 +166,7 @@ class Preloader {
   Replies Send(const std::string& request) const {
     const Environment& env = calls_.env();
     Replies replies;
-    for (const NodeId node : founders_) {
+    for (const NodeId node : founders_ | std::views::keys) {
       auto done = calls_.lane().Bind(
           [promise = PromiseOf(replies[node])](const Result<std::string>& reply) mutable {
             promise(reply ? DecodePreloadReply(*reply) : std::unexpected(reply.error()));
@@ -132,8 +186,11 @@ class Preloader {
     Reply result = Reply::Ok();
     for (const auto& call : replies) {
       if (!founders_.contains(call.first)) continue;
-      const Status taken = co_await call.second;
-      if (taken) continue;
+      const Result<std::string> taken = co_await call.second;
+      if (taken) {
+        founders_[call.first] = *taken;
+        continue;
+      }
       founders_.erase(call.first);
       if (2 * founders_.size() > move_.founders.size()) continue;
       result =
@@ -142,7 +199,6 @@ class Preloader {
     co_return result;
   }
 
-  // If this fails, the next attempt copies all keys again.
   Future<Reply> Found(const TransactionId& importing) {
     const Reply founded = co_await Repeat([this] { return Propose(ShardChange::Kind::kFound); });
     if (founded.IsError()) co_return founded;
@@ -171,18 +227,22 @@ class Preloader {
   const SlotMove& move_;
   const GroupReplica& source_;
   const std::size_t chunk_bytes_ = kChunkFactor * calls_.env().options.move_chunk_bytes;
+  const bool pins_views_ = calls_.env().Cluster()->feature_level >= kFeatureLevelKeptReplies;
+  std::shared_ptr<const StateView> view_;
+  AppliedState applied_;  // of the view
   PreloadId id_;
-  std::set<NodeId> founders_;     // those that have taken every request
-  std::uint64_t bytes_read_ = 0;  // and not yet paid for by a pause
+  std::map<NodeId, std::string> founders_;  // those that have taken every request; their last reply
+  std::string sent_up_to_;                  // the last key that all have from an earlier attempt
+  std::uint64_t bytes_read_ = 0;            // and not yet paid for by a pause
 };
 
 }  // namespace
 
 Future<Reply> PreloadShard(const ShardCalls& calls, const SlotMove& move,
                            const GroupReplica& source, const TransactionId& importing,
-                           SlotCopy& copy) {
+                           const DatabasePlaces& places, SlotCopy& copy) {
   Preloader preloader(calls, move, source);
-  co_return co_await preloader.Run(importing, copy);
+  co_return co_await preloader.Run(importing, places, copy);
 }
 
 }  // namespace seshat

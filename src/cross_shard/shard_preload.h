@@ -8,11 +8,12 @@
 
 namespace seshat {
 
-// Sends the pass that `copy` has begun, and starts the target of `move`. After OK, the target has a
-// leader, and takes the later passes from the transaction `importing`.
-// Lifetime: the arguments must outlive the result.
+// Sends a view of the source, or the rest of one that an earlier attempt has begun to send, and
+// starts the target of `move`. After OK, the target has a leader, and takes the passes of `copy`
+// from the transaction `importing`. `places` are as for SlotCopy::BeginPass.
+// Pre: the applier reports to `copy`. Lifetime: the arguments must outlive the result.
 Future<Reply> PreloadShard(const ShardCalls& calls, const SlotMove& move,
                            const GroupReplica& source, const TransactionId& importing,
-                           SlotCopy& copy);
+                           const DatabasePlaces& places, SlotCopy& copy);
 
 }  // namespace seshat

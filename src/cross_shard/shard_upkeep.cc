@@ -47,6 +47,15 @@ Future<Reply> CollectAllGarbage(ShardCalls calls, GroupId group, GroupReplica re
   co_return Reply::Ok();  // the next round of upkeep sees what is left
 }
 
+// `move` is the shard's. This node's map may be older than the move that has pinned the view.
+void ReleasePinnedView(const ClusterState& state, const SlotMove* move, DataGroupInfo& info) {
+  const std::shared_ptr<const PinnedView> pinned = info.pinned.Load();
+  if (pinned == nullptr || state.shard_map_version < pinned->move) return;
+  if (move == nullptr || move->id != pinned->move || !move->IsPreloading()) {
+    info.pinned.Store(nullptr);
+  }
+}
+
 }  // namespace
 
 void ShardUpkeep::Start() {
@@ -71,6 +80,7 @@ void ShardUpkeep::Round() {
       Track(group, Work::kGarbage, CollectAllGarbage(calls_, group, replica));
     }
     const SlotMove* const move = table->state().MoveOf(group);
+    ReleasePinnedView(table->state(), move, *replica.info);
     if (move == nullptr && !replica.info->needs_upkeep.load(std::memory_order_relaxed)) continue;
     if (replica.group->IsLeader()) {
       LookAfter(group, replica, move, seen);

@@ -175,7 +175,10 @@ TEST_F(ShardsTest, AMoveRemovesForeignKeysOfOtherSlotsFromItsTarget) {
   EXPECT_EQ(client_.Run({"DBSIZE"}), ":2\r\n");
 }
 
-TEST_F(ShardsTest, AMoveFromALargeShardPurgesItsTargetInSeveralSteps) {
+TEST_F(ShardsTest, AtLevel4AMoveFromALargeShardPurgesItsTargetInSeveralSteps) {
+  ClusterState state = *node_.cluster.Get();
+  state.feature_level = kFeatureLevelResilient;
+  node_.cluster.Publish(state);
   const auto count_steps_of_move = [&](std::uint64_t from, std::uint64_t to) {
     const std::size_t before = groups_[to - 1]->batches;
     Change({.kind = ShardChange::Kind::kMoveSlots,
@@ -487,7 +490,7 @@ class SmallNodeMoveTest : public ShardsTest {
   double Restarts() { return node_.metrics.values[kRetries] - 1; }
 };
 
-TEST_F(SmallNodeMoveTest, AMoveRestartsWhenItsChangedKeysExceedTheirShareOfMemory) {
+TEST_F(SmallNodeMoveTest, AMoveContinuesWhenItsChangedKeysExceedTheirShareOfMemory) {
   const auto set_keys = [&](const std::string& prefix) {
     for (int i = 0; i < 200; ++i) client_.Run({"SET", prefix + std::to_string(i), "v"});
   };
@@ -497,11 +500,28 @@ TEST_F(SmallNodeMoveTest, AMoveRestartsWhenItsChangedKeysExceedTheirShareOfMemor
   set_keys("{a}" + std::string(1000, 'k'));
   FinishMove();
 
-  EXPECT_EQ(Restarts(), 1);
+  EXPECT_EQ(Restarts(), 0);
   EXPECT_EQ(Applied(2).KeyCount(), 400U);
 }
 
-TEST_F(SmallNodeMoveTest, AMoveCopiesWholeTreesWhenTooManyPagesHaveChanged) {
+TEST_F(SmallNodeMoveTest, AMoveKeepsWhatAnInterruptedAttemptHasCopied) {
+  for (int i = 0; i < 1000; ++i) client_.Run({"SET", "{a}" + std::to_string(i), "v"});
+  BeginCopy();
+  while (Applied(2).KeyCount() < 800) Pass(1);
+  const LogIndex interrupted_at = Applied(2).index;
+
+  v1::ShardStep abort = StepOf(Applied(2).shard.importing);
+  abort.set_abort(true);
+  Step(2, abort);
+  client_.Run({"DEL", "{a}1", "{a}2", "{a}3"});
+  FinishMove();
+
+  EXPECT_EQ(Restarts(), 1);
+  EXPECT_EQ(Applied(2).KeyCount(), 997U);
+  EXPECT_LT(Applied(2).index.value() - interrupted_at.value(), 30U);  // all keys take 60 chunks
+}
+
+TEST_F(SmallNodeMoveTest, AMoveComparesTreesWhenTooManyPagesHaveChanged) {
   Words push(500, std::string(100, 'e'));
   push[0] = "RPUSH";
   push[1] = "{a}0";

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <deque>
 #include <memory>
@@ -26,8 +27,6 @@ namespace {
 
 // Clients may write faster than it copies. Then they have to wait for the rest.
 constexpr std::size_t kPassesMax = 16;
-// For the keys that change during a pass. A small node allows only as much as for its clients.
-constexpr std::size_t kChangedBytesMax = std::size_t{512} << 20;
 // A move that is throttled to this time per chunk gains nothing from overlap, and would report
 // its progress and its errors late.
 constexpr std::chrono::milliseconds kSlowChunk{200};
@@ -60,7 +59,9 @@ class SlotMover {
         source_(std::move(source)),
         transaction_(std::in_place, calls_, move_.to, /*needs_room=*/false),
         copy_(std::in_place, *calls_.env().ports.store, move_.from, move_.slots,
-              std::min(kChangedBytesMax, calls_.env().ports.memory->client_bytes_max())) {}
+              // A small node allows only as much as for its clients.
+              std::min(calls_.env().options.move_changes_bytes_max,
+                       calls_.env().ports.memory->client_bytes_max())) {}
 
   Future<Reply> Run() {
     Reply reply = co_await CopyAndHandOver();
@@ -94,26 +95,11 @@ class SlotMover {
     Log(fmt::format("copying slots {} to shard {}: {}", move_.slots.ToString(), move_.to.value(),
                     move_.reason));
     if (applied->HasForeignKeys()) SESHAT_CO_TRY(co_await PurgeSource());
-    if (move_.IsPreloading()) {
-      if (const Status begun = copy_->BeginPass(applied->places); !begun)
-        co_return Reply::Error(begun.error().message());
-      SESHAT_CO_TRY(co_await PreloadShard(calls_, move_, source_, transaction_->id(), *copy_));
-    } else {
-      step.set_begin_import(move_.id);
-      SESHAT_CO_TRY(Checked(co_await calls_.Step(move_.to, step, /*needs_room=*/true)));
-      SESHAT_CO_TRY(co_await PurgeTarget(*applied));
-      SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/true));
-    }
-    const auto& is_delayed = calls_.env().ports.delays_hand_over;
-    while (is_delayed && is_delayed(move_.to)) {
-      SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(calls_.Now() + kDelayedPassInterval)));
-      SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
-    }
-    // Each further pass copies what has changed during the one before. They are not throttled,
-    // because they have to overtake the clients.
-    for (std::size_t pass = 2; pass <= kPassesMax && chunks_ != 1; ++pass) {
-      SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
-    }
+    places_ = applied->places;
+    slots_per_part_ = 1 + (kSlotCount - applied->shard.foreign.Count()) * kTombstonesPerStep /
+                              (1 + applied->KeyCount());
+    SESHAT_CO_TRY(co_await BeginImport());
+    SESHAT_CO_TRY(co_await CopyUntilFewChanges());
 
     locked_at_ = calls_.Now();
     ShardScopes scopes;
@@ -126,9 +112,41 @@ class SlotMover {
     if (!locked) co_return Reply::Error(locked.error().message());
     if (locked->shard.canceled_move >= move_.id) co_return Reply::Error("the move is canceled");
     const UnixMillis locked_time = source_.group->CurrentStamp();
-    SESHAT_CO_TRY(co_await CopyPass(applied->places, /*is_throttled=*/false));
-    SESHAT_CO_TRY(co_await AwaitTargetTime(locked_time, applied->places));
+    SESHAT_CO_TRY(co_await CopyPass());
+    SESHAT_CO_TRY(co_await AwaitTargetTime(locked_time));
     co_return Checked(co_await transaction_->Commit(HandOver(*locked)));
+  }
+
+  Future<Reply> BeginImport() {
+    if (move_.IsPreloading()) {
+      co_return co_await PreloadShard(calls_, move_, source_, transaction_->id(), places_, *copy_);
+    }
+    v1::ShardStep step = StepOf(transaction_->id());
+    step.set_begin_import(move_.id);
+    SESHAT_CO_TRY(Checked(co_await calls_.Step(move_.to, step, /*needs_room=*/true)));
+    if (CanCompare()) co_return Reply::Ok();
+    copy_->AssumeEmptyTarget();
+    co_return co_await PurgeTarget();
+  }
+
+  // Below this level, the target cannot list its rows.
+  bool CanCompare() const {
+    return calls_.env().Cluster()->feature_level >= kFeatureLevelKeptReplies;
+  }
+
+  Future<Reply> CopyUntilFewChanges() {
+    const auto& delays = calls_.env().ports.delays_hand_over;
+    for (std::size_t passes = 1;; ++passes) {
+      SESHAT_CO_TRY(co_await CopyPass());
+      if (!copy_->IsSwept()) {
+        passes = 0;
+      } else if (delays && delays(move_.to)) {
+        passes = 0;
+        SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(calls_.Now() + kDelayedPassInterval)));
+      } else if (chunks_ == 1 || passes == kPassesMax) {
+        co_return Reply::Ok();
+      }
+    }
   }
 
   // A canceled move into the source leaves keys that never expire. The clock checks would count
@@ -142,15 +160,12 @@ class SlotMover {
 
   // A target that gave these slots away recently has a tombstone for about each key in them. Its
   // clients wait while a step passes those, so each step covers only a part of the slots.
-  Future<Reply> PurgeTarget(const AppliedState& source) {
-    const std::size_t served_slots = kSlotCount - source.shard.foreign.Count();
-    const std::size_t slots_per_part =
-        1 + served_slots * kTombstonesPerStep / (1 + source.KeyCount());
+  Future<Reply> PurgeTarget() {
     Reply reply;
     for (SlotSet rest = move_.slots; !rest.empty();) {
       if (const Status current = CheckIsCurrent(); !current)
         co_return Reply::Error(current.error().message());
-      const SlotSet part = rest.Highest(slots_per_part);
+      const SlotSet part = rest.Highest(slots_per_part_);
       reply = Checked(co_await PurgeForeignKeys(calls_, move_.to, transaction_->id(), part));
       if (reply.IsError()) co_return reply;
       rest = rest.Without(part);
@@ -162,7 +177,7 @@ class SlotMover {
 
   // Scripts and scans pass over a key that is due but not yet deleted. It must be due in the target
   // too, or it would reappear.
-  Future<Reply> AwaitTargetTime(UnixMillis time, const DatabasePlaces& places) {
+  Future<Reply> AwaitTargetTime(UnixMillis time) {
     while (target_time_ < time && HasTtls()) {
       const std::int64_t behind_ms = time.value - target_time_.value;
       if (behind_ms > kClockWaitMsMax) {
@@ -174,7 +189,7 @@ class SlotMover {
       }
       const MonotonicTime until = calls_.Now() + std::chrono::milliseconds(behind_ms);
       SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(until)));
-      SESHAT_CO_TRY(co_await CopyPass(places, /*is_throttled=*/false));  // empty, for its reply
+      SESHAT_CO_TRY(co_await CopyPass());  // empty, for its reply
     }
     co_return Reply::Ok();
   }
@@ -193,17 +208,52 @@ class SlotMover {
     return next && *next <= time;
   }
 
-  Future<Reply> CopyPass(const DatabasePlaces& places, bool is_throttled) {
-    if (const Status begun = copy_->BeginPass(places); !begun)
-      co_return Reply::Error(begun.error().message());
-    const std::uint64_t rate = is_throttled ? calls_.env().options.move_bytes_per_second_max : 0;
+  Status BeginPass() {
+    const std::uint64_t overflows = copy_->overflows();
+    SESHAT_TRY(copy_->BeginPass(places_));
+    if (copy_->overflows() == overflows) return {};
+    // Clients must not wait under the lock for a sweep.
+    if (locked_at_ != kNever || !CanCompare()) {
+      return MakeError(ErrorCode::kUnavailable, "too many keys have changed");
+    }
+    Log(fmt::format("too many keys have changed to list them; comparing with shard {}",
+                    move_.to.value()));
+    return {};
+  }
+
+  Future<Reply> FetchListing(const SweepPosition& from) {
+    if (!CanCompare()) co_return Reply::Error("the target's copy is out of date");
+    const std::string page = std::to_string(from.page);
+    const std::string bytes =
+        std::to_string(kComparedChunksMax * calls_.env().options.move_chunk_bytes);
+    // No client waits for this scan, so it may pass more tombstones than a step.
+    const std::string slots = std::to_string(kComparedChunksMax * slots_per_part_);
+    const std::array<std::string_view, 5> list = {kListForeign, from.root, page, bytes, slots};
+    const Reply listing = Checked(co_await calls_.Request(move_.to, ForwardKind::kReads, list));
+    SESHAT_CO_TRY(listing);
+    const Status added = copy_->AddListing(listing.text);
+    co_return added ? Reply::Ok() : Reply::Error(added.error().message());
+  }
+
+  Future<Reply> CopyPass() {
+    if (const Status begun = BeginPass(); !begun) co_return Reply::Error(begun.error().message());
     for (chunks_ = 1;; ++chunks_) {
+      if (const SweepPosition* from = copy_->WantedListing()) {
+        SESHAT_CO_TRY(co_await FetchListing(*from));
+      }
+      // Changed rows are not throttled, because they have to overtake the clients.
+      const bool is_throttled = copy_->IsSweeping();
+      const std::uint64_t rate = is_throttled ? calls_.env().options.move_bytes_per_second_max : 0;
       const MonotonicTime begun_at = calls_.Now();
       v1::ShardStep chunk = StepOf(transaction_->id());
       const Result<std::size_t> bytes = Fill(chunk);
       if (!bytes) co_return Reply::Error(bytes.error().message());
       // Chunks may overtake each other, and the reply to the last one must count all keys.
       const bool is_last = copy_->IsPassDone();
+      if (chunk.import().roots().empty() && !is_last) {
+        SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(begun_at)));  // lets other tasks run
+        continue;
+      }
       const std::size_t window = is_throttled ? window_.size() : ChunkWindow::kSizeMax;
       SESHAT_CO_TRY(co_await AwaitChunks(is_last ? 0 : window - 1));
       if (is_throttled && window_.pause() > Duration(0)) {
@@ -335,6 +385,8 @@ class SlotMover {
   const GroupReplica source_;
   std::optional<ShardTransaction> transaction_;
   std::optional<SlotCopy> copy_;
+  DatabasePlaces places_;            // the source's, from before the import
+  std::size_t slots_per_part_ = 1;   // that hold about kTombstonesPerStep keys
   std::deque<SentChunk> in_flight_;  // oldest first
   ChunkWindow window_;
   v1::HandOver hand_over_;

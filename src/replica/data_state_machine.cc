@@ -8,6 +8,7 @@
 
 #include "seshat/apply/command_read_ahead.h"
 #include "seshat/apply/data_command_table.h"
+#include "seshat/base/integer_text.h"
 #include "seshat/base/try.h"
 #include "seshat/keyspace/expiry_index.h"
 #include "seshat/keyspace/garbage.h"
@@ -196,6 +197,10 @@ Status DataStateMachine::ApplyCommand(const DataCommand& command,
   if (expires_keys) {
     info_->keys_expired.fetch_add(keys_before - applied().KeyCount(), std::memory_order_relaxed);
   }
+  if (command.kind == DataCommand::Kind::kClient && command.arguments[0] == kPinView &&
+      !reply.IsError()) {
+    pins_for_move_ = ParseInteger(command.arguments.back());
+  }
   if (command.kind == DataCommand::Kind::kMark) {
     is_marked_ = true;
   } else {
@@ -212,8 +217,8 @@ void DataStateMachine::EndEntry(const CommittedEntry& entry, bool must_write) {
   last_term_ = entry.term;
   if (keyspace_->TakeFlush()) info_->flushes.Add(entry.index);
   CollectEvents(entry.index);
-  if (!must_write && !is_marked_ && commands_in_batch_ < kBatchCommandsMax && !IsBatchFull())
-    return;
+  must_write = must_write || is_marked_ || pins_for_move_;
+  if (!must_write && commands_in_batch_ < kBatchCommandsMax && !IsBatchFull()) return;
   WriteBatch(entry.index, entry.term);
   // A batch ends with the entry: elsewhere other entries would share it.
   if (std::exchange(is_marked_, false)) {
@@ -251,6 +256,7 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
                             });
   store_.Write(options_.group, std::move(batch.writes));
   if (changed != nullptr) changed->Add(std::move(changed_keys));
+  if (pins_for_move_ && applied().next_entry_commands == 0) PinView();
   if (info_->changes.applied()->holds_expiry && !applied().holds_expiry) {
     batch.earliest_expiry = UnixMillis{1};  // sweeps have found nothing during the hold
   }
@@ -259,6 +265,9 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
   // Keys that were due while they were foreign have been passed over.
   if (std::exchange(last_move_, applied().shard.last_move) != applied().shard.last_move) {
     batch.earliest_expiry = UnixMillis{1};
+    if (const auto pinned = info_->pinned.Load(); pinned != nullptr && pinned->move <= last_move_) {
+      info_->pinned.Store(nullptr);
+    }
   }
 
   // Only now: whoever scans after it was lowered must see what lowered it.
@@ -275,6 +284,12 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
 }
 
 // By entry, because replicas end their batches at different entries.
+void DataStateMachine::PinView() {
+  const std::uint64_t move = *std::exchange(pins_for_move_, std::nullopt);
+  Result<std::unique_ptr<StateView>> view = store_.View(options_.group);
+  info_->pinned.Store(view ? std::make_shared<PinnedView>(move, *std::move(view)) : nullptr);
+}
+
 void DataStateMachine::CollectEvents(LogIndex index) {
   ClientEvents& events = keyspace_->events();
   if (events.empty()) return;

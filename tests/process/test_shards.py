@@ -9,6 +9,7 @@ import itertools
 import json
 import math
 import os
+import re
 import shlex
 import subprocess
 import time
@@ -98,6 +99,28 @@ def test_shards_split_move_and_merge_by_hand(tmp_path):
             node.log_tail(1000) for node in cluster.nodes), 10, "the reason in a log")
         for node in cluster.nodes:
             assert_has(node, values)
+
+
+def test_a_new_leader_continues_a_split(tmp_path):
+    environment = settings(balance="no", move_bytes_per_second_max=4 << 20)
+    with Cluster(tmp_path, environment=environment) as cluster:
+        first = cluster.leader()
+        second, third = cluster.others(first)
+        values = fill(first, 1200, 10_000)
+
+        def snapshot_bytes_sent(node):
+            lines = re.findall(r'transport_bytes_sent_total.*channel="snapshot".* (\S+)', node.metrics())
+            return sum(map(float, lines))
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            split = pool.submit(done, second, "shard", "split", 1, "--slots", "0-16383")
+            wait_until(lambda: snapshot_bytes_sent(first) > 2 * 5e6, 30, "both have 5 MB")
+            changed = {key: b"new" for key in list(values)[:100]}
+            assert first.client().mset(changed) and first.client().delete("key:100")
+            first.kill()
+            split.result()
+
+        assert snapshot_bytes_sent(second) + snapshot_bytes_sent(third) < 10e6
+        assert_has(second, values | changed | {"key:100": None})
 
 
 def test_a_split_brings_all_kinds_of_keys_to_a_founder_that_dies_meanwhile(tmp_path):

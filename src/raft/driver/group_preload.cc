@@ -13,7 +13,12 @@ namespace {
 // No protobuf message begins with a zero byte.
 constexpr std::string_view kRequestMark{"\0P", 2};
 constexpr std::size_t kRequestHeaderBytes = kRequestMark.size() + 16;
-constexpr std::string_view kAcceptedReply = "+";
+constexpr std::size_t kViewBytes = 9;  // a zero byte, which no chunk begins with, and the index
+
+// A chunk's checksum covers this, so the receiver notices a gap.
+std::string PlaceOfChunk(std::uint64_t number, bool continues) {
+  return (continues ? "+" : "") + std::to_string(number);
+}
 
 }  // namespace
 
@@ -25,6 +30,10 @@ std::string EncodePreloadRequest(const PreloadRequest& request) {
   std::string bytes(kRequestMark);
   AppendBigEndian64(bytes, request.id.group.value());
   AppendBigEndian64(bytes, request.id.attempt.value());
+  if (request.view != LogIndex()) {
+    bytes.push_back('\0');
+    AppendBigEndian64(bytes, request.view.value());
+  }
   bytes.append(request.chunk);
   return bytes;
 }
@@ -34,23 +43,28 @@ Result<PreloadRequest> DecodePreloadRequest(std::string_view bytes) {
     return MalformedRecord("PreloadRequest");
   }
   bytes.remove_prefix(kRequestMark.size());
-  return PreloadRequest{
-      .id = {GroupId(ReadBigEndian64(bytes)), LogIndex(ReadBigEndian64(bytes.substr(8)))},
-      .chunk = bytes.substr(16)};
+  const PreloadId id{GroupId(ReadBigEndian64(bytes)), LogIndex(ReadBigEndian64(bytes.substr(8)))};
+  bytes.remove_prefix(16);
+  if (!bytes.starts_with('\0')) return PreloadRequest{.id = id, .chunk = bytes};
+  if (bytes.size() != kViewBytes) return MalformedRecord("PreloadRequest");
+  return PreloadRequest{.id = id, .view = LogIndex(ReadBigEndian64(bytes.substr(1)))};
 }
 
-std::string EncodePreloadReply(const Status& status) {
-  return status ? std::string(kAcceptedReply) : "-" + status.error().message();
+std::string EncodePreloadReply(const Result<std::string>& last_key) {
+  return last_key ? "+" + *last_key : "-" + last_key.error().message();
 }
 
-Status DecodePreloadReply(std::string_view bytes) {
-  if (bytes == kAcceptedReply) return {};
+Result<std::string> DecodePreloadReply(std::string_view bytes) {
+  if (bytes.starts_with('+')) return std::string(bytes.substr(1));
   if (!bytes.starts_with('-')) return MalformedRecord("PreloadReply");
   return MakeError(ErrorCode::kUnavailable, std::string(bytes.substr(1)));
 }
 
-PreloadWriter::PreloadWriter(const PreloadId& id, std::size_t chunk_bytes)
-    : id_(id), request_bytes_max_(2 * chunk_bytes), rows_(std::make_unique<ChunkWriter>()) {}
+PreloadWriter::PreloadWriter(const PreloadId& id, std::size_t chunk_bytes, bool continues)
+    : id_(id),
+      request_bytes_max_(2 * chunk_bytes),
+      continues_(continues),
+      rows_(std::make_unique<ChunkWriter>()) {}
 
 PreloadWriter::~PreloadWriter() = default;
 
@@ -59,8 +73,7 @@ void PreloadWriter::Add(std::string_view key, std::string_view value) {
 }
 
 std::string PreloadWriter::TakeRequest(bool is_last) {
-  // The checksum covers the chunk's number, so the receiver notices a gap.
-  const std::string place = std::to_string(requests_++);
+  const std::string place = PlaceOfChunk(requests_++, continues_);
   std::string chunk;
   if (rows_->rows_bytes() <= request_bytes_max_) {
     chunk = rows_->Finish(place, is_last);
@@ -78,15 +91,20 @@ std::string PreloadWriter::TakeRequest(bool is_last) {
 
 Result<bool> PreloadReader::Add(std::string_view bytes) {
   SESHAT_TRY_ASSIGN(SnapshotChunk chunk,
-                    DecodeChunk(bytes, std::to_string(chunks_), pieces_.size()));
+                    DecodeChunk(bytes, PlaceOfChunk(chunks_, continues_), pieces_.size()));
   if (chunk.is_gone) return MalformedRecord("PreloadRequest");
   if (chunk.row_bytes > 0) {
     pieces_.reserve(chunk.row_bytes);
     pieces_.append(chunk.rows);
     chunk.rows = pieces_.size() < chunk.row_bytes ? std::string() : std::exchange(pieces_, {});
   }
-  SESHAT_TRY(chunk.ForEach(
-      [this](std::string_view key, std::string_view value) { return state_->Add(key, value); }));
+  const Status added = chunk.ForEach([this](std::string_view key, std::string_view value) {
+    if (key <= rows_->last_key) return Status();
+    rows_->last_key = key;
+    return rows_->state->Add(key, value);
+  });
+  if (!added) rows_->has_failed = true;
+  SESHAT_TRY(added);
   ++chunks_;
   return chunk.is_last;
 }
@@ -98,12 +116,12 @@ Result<LogWrite> PreloadReader::Finish(LogStore& log, const std::vector<NodeId>&
   if (stored.state_row || stored.first_index > id_.attempt) {
     return MakeError(ErrorCode::kFailedPrecondition, "the shard has a later state on this node");
   }
-  SESHAT_TRY(state_->Finish());
+  SESHAT_TRY(rows_->state->Finish());
   SnapshotDescriptor snapshot{.index = id_.attempt, .term = kPreloadTerm, .configuration = {}};
   snapshot.configuration.voters = founders;
   LogWrite write;
   write.group = id_.group;
-  write.install = std::move(state_);
+  write.install = std::move(rows_->state);
   write.start = LogStart{.first_index = id_.attempt.Next(),
                          .snapshot_row = EncodeSnapshotMetadata(snapshot, now)};
   return write;

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <map>
+#include <ranges>
 
 #include "driver/stored_log.h"
 #include "seshat/raft/group_registry.h"
@@ -17,8 +18,8 @@ class CollectedState final : public IncomingState {
  public:
   explicit CollectedState(Rows& rows) : rows_(rows) {}
   Status Add(std::string_view key, std::string_view value) override {
-    rows_.emplace(key, value);
-    return {};
+    if (rows_.emplace(key, value).second) return {};
+    return MakeError(ErrorCode::kInvalidArgument, "a key came twice");
   }
   Status Finish() override { return {}; }
   std::uint64_t size_bytes() const override { return 0; }
@@ -30,15 +31,16 @@ class CollectedState final : public IncomingState {
 class GroupPreloadTest : public testing::Test {
  protected:
   static constexpr GroupId kGroup{2};
+  static constexpr LogIndex kView{77};
   static constexpr std::size_t kChunkBytes = 100;
 
   GroupPreloadTest() { EXPECT_TRUE(log_.CreateGroup(kGroup, InitialSnapshotRow({}, {}))); }
 
   PreloadReader Reader(std::uint64_t attempt) {
-    return {{kGroup, LogIndex(attempt)}, std::make_unique<CollectedState>(received_)};
+    return {{kGroup, LogIndex(attempt)}, kView, std::make_unique<CollectedState>(received_)};
   }
-  static std::vector<std::string> ChunksOf(const Rows& rows) {
-    PreloadWriter writer({kGroup, LogIndex(1)}, kChunkBytes);
+  static std::vector<std::string> ChunksOf(const Rows& rows, bool continues = false) {
+    PreloadWriter writer({kGroup, LogIndex(1)}, kChunkBytes, continues);
     std::vector<std::string> chunks;
     for (auto row = rows.begin(); !writer.is_done();) {
       if (!writer.HasRequest() && row != rows.end()) {
@@ -85,6 +87,37 @@ TEST_F(GroupPreloadTest, NothingIsTakenAfterALostChunk) {
   EXPECT_FALSE(reader.Add(chunks.at(2)));
   EXPECT_FALSE(reader.Add(chunks.at(3)));
   EXPECT_EQ(received_.size(), 1U);
+}
+
+TEST_F(GroupPreloadTest, ALaterAttemptContinuesBehindTheRowsOfTheSameView) {
+  const Rows rows = {{"a", "1"}, {"b", "2"}, {"c", std::string(1000, 'c')}, {"d", "4"}};
+  PreloadReader earlier = Reader(1);
+  for (const std::string& chunk : ChunksOf(rows) | std::views::take(4)) {
+    ASSERT_TRUE(earlier.Add(chunk));
+  }
+  ASSERT_TRUE(earlier.CanContinue(kView));
+  EXPECT_FALSE(earlier.CanContinue(kView.Next()));
+
+  PreloadReader later({kGroup, LogIndex(2)}, earlier);
+  EXPECT_EQ(later.last_key(), "b");
+  for (const std::string& chunk : ChunksOf({rows.find("b"), rows.end()}, /*continues=*/true)) {
+    EXPECT_TRUE(later.Add(chunk));
+  }
+
+  EXPECT_EQ(received_, rows);
+}
+
+TEST_F(GroupPreloadTest, TheRestOfAViewIsRefusedWithoutItsBeginning) {
+  EXPECT_FALSE(Reader(2).Add(ChunksOf({{"b", "2"}}, /*continues=*/true).at(0)));
+}
+
+TEST_F(GroupPreloadTest, AStateThatHasRefusedARowCannotBeContinued) {
+  received_ = {{"a", "1"}};
+  PreloadReader reader = Reader(1);
+
+  ASSERT_FALSE(reader.Add(ChunksOf(received_).at(0)));
+
+  EXPECT_FALSE(reader.CanContinue(kView));
 }
 
 TEST_F(GroupPreloadTest, TheGroupStartsBehindTheAttemptAndOwesNoPromise) {

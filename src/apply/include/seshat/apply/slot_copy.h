@@ -1,7 +1,8 @@
 // The source's side of a move: the keys of some slots in chunks, while clients go on changing them.
-// Source: docs/design.md#shards.
+// Source: docs/design.md#moving-slots.
 #pragma once
 
+#include <compare>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -27,8 +28,31 @@ namespace v1 {
 class ShardWrite;
 }  // namespace v1
 
-// The keys of the rows that the applier has written: roots in some slots, and all pages. When they
-// exceed `bytes_max`, page 0 of a tree stands for all its pages.
+class ChunkBuilder;
+class SlotSweep;
+
+// The commands of a move beside its steps. Both need kFeatureLevelKeptReplies.
+// root page bytes_max slots_max: lists the foreign rows from that SweepPosition on.
+inline constexpr std::string_view kListForeign = "seshat.listforeign";
+// move: changes nothing, but each replica keeps a view of its state after the entry.
+inline constexpr std::string_view kPinView = "seshat.pinview";
+
+// A comparison reads up to this many chunks' worth of rows at a time.
+inline constexpr std::size_t kComparedChunksMax = 16;
+
+// A place in the order in which a move compares rows: each root is followed by its pages.
+struct SweepPosition {
+  std::string root = {};   // with the number of the database, not its place
+  std::uint64_t page = 0;  // 0: the root itself
+
+  static SweepPosition End() { return {std::string(kGroupRowPrefix)}; }
+  auto operator<=>(const SweepPosition&) const = default;
+};
+
+// The source's numbers of the trees that the target has, by the stored keys of their roots.
+using CopiedTrees = std::map<std::string, std::uint64_t>;
+
+// The keys of the rows that the applier has written: roots in some slots, and all pages.
 // Threads: thread-safe.
 class ChangedRows {
  public:
@@ -40,46 +64,64 @@ class ChangedRows {
   std::vector<std::string> Select(const KeyspaceBatch& batch, const AppliedState& before)
       SESHAT_EXCLUDES(mutex_);
   void Add(std::vector<std::string> row_keys) SESHAT_EXCLUDES(mutex_);
-  // Any row may have changed.
+  // The state was flushed or replaced, which ends the copy.
   void LoseTrack() SESHAT_EXCLUDES(mutex_);
-  // Those since the last call. Nothing: it has lost track, also because they were too many.
+  bool has_lost_track() const SESHAT_EXCLUDES(mutex_);
+  // Also after an overflow.
+  bool IsHalfFull() const SESHAT_EXCLUDES(mutex_);
+  // Those since the last call. Nothing: they have exceeded `bytes_max`.
   std::optional<std::set<std::string>> Take() SESHAT_EXCLUDES(mutex_);
 
  private:
   const SlotSet slots_;
   const std::size_t bytes_max_;
 
-  Mutex mutex_;
+  mutable Mutex mutex_;
   std::optional<std::set<std::string>> row_keys_ SESHAT_GUARDED_BY(mutex_){std::in_place};
   std::size_t bytes_ SESHAT_GUARDED_BY(mutex_) = 0;
+  bool has_lost_track_ SESHAT_GUARDED_BY(mutex_) = false;
 };
 
-// The first pass has all keys, each later one what has changed since the one before. The copy is
-// exact after a pass that began when the slots could not change any more.
+// Makes the target's foreign rows equal to the rows of the slots, whatever the target has at first.
+//
+// A *sweep* compares all rows once. It is spread over *passes*, each of which reads one view. A
+// pass first copies the rows behind the sweep that have changed since the previous pass, and then
+// continues the sweep until the list of changes is half full. If the list overflows all the same,
+// the sweep begins again. The copy is exact after a pass that began when the slots could not change
+// any more, and that ends with IsSwept.
 // Threads: owned by its user; may block. Lifetime: must not outlive its store.
 class SlotCopy {
  public:
   // `changed_bytes_max` limits the memory for the keys of the rows that change during one pass.
-  SlotCopy(const StateStore& store, GroupId group, const SlotSet& slots,
-           std::size_t changed_bytes_max);
+  SlotCopy(const StateStore& store, GroupId group, SlotSet slots, std::size_t changed_bytes_max);
+  ~SlotCopy();
 
-  // The applier must tell it of every batch that is written after the first pass has begun.
+  // The applier must tell it of every batch that the first view does not have.
   const std::shared_ptr<ChangedRows>& changes() const { return changes_; }
 
+  // Before the first pass: the target has no foreign rows, so this sweep needs no listing.
+  void AssumeEmptyTarget();
+  // Before the first pass: the target has received a view as PreloadRows, with these trees.
+  void SkipSweep(CopiedTrees trees);
+
   // `places` are the source's from before the target began to import.
-  // Errors: kUnavailable: a new copy is needed, as after FLUSHDB; those of the store.
+  // Pre: the target has applied all chunks so far.
+  // Errors: kUnavailable: the import must begin again, as after FLUSHDB; those of the store.
   Status BeginPass(const DatabasePlaces& places);
-  // What this pass reads.
-  const StateView& view() const { return *view_; }
-  const AppliedState& applied() const { return applied_; }
-  // The target has received the first pass as PreloadRows, with these trees.
-  void SkipFirstPass(std::map<std::string, std::uint64_t> trees) {
-    ranges_.clear();
-    trees_ = std::move(trees);
-  }
-  bool IsPassDone() const { return roots_.empty() && ranges_.empty(); }
-  // Adds roots to `chunk` until it has about `bytes_max`, twice that to finish a tree, or the pass
-  // is done. Errors: the store's.
+  bool IsPassDone() const { return roots_.empty() && (is_sweep_paused_ || IsSwept()); }
+  bool IsSwept() const;
+  // Whether the next chunk continues the sweep.
+  bool IsSweeping() const { return roots_.empty() && !IsPassDone(); }
+  // How often the list of changes has overflowed.
+  std::uint64_t overflows() const { return overflows_; }
+
+  // Unless this is null, the sweep waits for the reply to kListForeign from there on.
+  const SweepPosition* WantedListing() const;
+  // Errors: kCorruption.
+  Status AddListing(std::string_view reply);
+
+  // Adds roots to `chunk` until it has about `bytes_max`, or twice that to finish a tree. A sweep
+  // that finds few differences adds less, or nothing. Errors: the store's.
   Status Fill(std::size_t bytes_max, v1::ShardWrite& chunk);
   // Whether the last chunk creates a tree that the next one adds pages to. Otherwise the chunks of
   // a pass may be applied in any order.
@@ -92,28 +134,29 @@ class SlotCopy {
     std::uint64_t next_page = 0;          // where it goes on with all pages; 0: only changed ones
   };
 
-  Status FindRoots();
+  void QueueChangedRoots();
   // False: the chunk is full, and the root has more pages.
-  Result<bool> AddRoot(Root& root, v1::ShardWrite& chunk);
+  Result<bool> AddRoot(Root& root, ChunkBuilder& chunk);
   Result<std::string> ReadRow(const std::string& row_key) const;
+  // With the number of the database instead of its place.
+  std::string AsSent(std::string_view row_key) const;
 
   const StateStore& store_;
   const GroupId group_;
   const SlotSet slots_;
   const std::shared_ptr<ChangedRows> changes_;
-  std::map<std::string, std::uint64_t> trees_;  // that the target has, by the key of their root
+  CopiedTrees trees_;
+  std::unique_ptr<SlotSweep> sweep_;
+  std::uint64_t overflows_ = 0;
 
   // Of this pass.
   std::unique_ptr<StateView> view_;
   AppliedState applied_;
-  std::deque<RowRange> ranges_;  // not scanned yet
-  std::deque<Root> roots_;       // not sent yet
+  std::deque<Root> roots_;  // changed, and not sent yet
   std::set<std::string> changed_;
+  bool is_sweep_paused_ = false;
 
-  // Of this chunk.
-  std::size_t bytes_max_ = 0;
-  std::size_t bytes_ = 0;
-  bool has_begun_tree_ = false;  // and not finished it
+  bool has_begun_tree_ = false;  // and not finished it, in the last chunk
 };
 
 // Where a purge goes on that has come as far as this root: without the user's key, which may be

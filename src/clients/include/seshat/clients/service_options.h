@@ -79,6 +79,7 @@ struct ServiceOptions {
   // A move of slots: the rows in one log command, and how fast they are copied; 0: no limit.
   std::size_t move_chunk_bytes = 256 << 10;
   std::uint64_t move_bytes_per_second_max = 0;
+  std::size_t move_changes_bytes_max = 512 << 20;  // for the keys that change during a pass
 
   // More parameters for CONFIG GET, such as {"dir", "/var/lib/seshat"}.
   std::vector<std::pair<std::string, std::string>> config_parameters;

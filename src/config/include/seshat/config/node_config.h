@@ -105,6 +105,7 @@ struct ShardSettings {
   std::uint64_t dead_node_seconds = 600;
   std::uint64_t moves_max = 4;
   std::uint64_t move_bytes_per_second_max = 256 << 20;  // 0: no bound
+  std::uint64_t move_changes_bytes_max = 512 << 20;
 };
 
 // Where metrics, traces and logs go, and which requests are traced.

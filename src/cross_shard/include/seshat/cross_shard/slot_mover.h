@@ -1,6 +1,6 @@
 // One attempt at a move of slots, by the leader of its source. Whatever step it is stopped at, the
-// next attempt, on any node, begins the copy again or goes on behind the hand-over.
-// Source: docs/design.md#shards.
+// next attempt, on any node, continues from what the target has, or behind the hand-over.
+// Source: docs/design.md#moving-slots.
 #pragma once
 
 #include "seshat/cluster/cluster_state.h"

@@ -36,6 +36,12 @@
 
 namespace seshat {
 
+// The state that a split preloads. Every replica keeps it, so that a new leader can continue.
+struct PinnedView {
+  std::uint64_t move = 0;
+  std::shared_ptr<const StateView> view = {};
+};
+
 // What others may see of a data group's applied state.
 // Threads: thread-safe.
 struct DataGroupInfo {
@@ -60,6 +66,7 @@ struct DataGroupInfo {
   ChangeTable changes;
   std::atomic<bool> needs_upkeep{false};  // it has locks, decisions, an import or foreign keys
   LockedPointer<std::shared_ptr<ChangedRows>> changed_rows;  // set while this node moves slots away
+  LockedPointer<std::shared_ptr<const PinnedView>> pinned;   // set by kPinView
   ExpirySchedule expiries;
   StateMarks marks;
   RecentFlushes flushes;
@@ -96,6 +103,8 @@ class DataStateMachine final : public StateMachine {
   static Result<std::unique_ptr<DataStateMachine>> Open(StateStore& store,
                                                         const DataStateMachineOptions& options);
 
+  ~DataStateMachine() override { info_->pinned.Store(nullptr); }
+
   LogIndex AppliedIndex() const override { return applied().index; }
   UnixMillis GroupClock() const override { return applied().clock; }
   std::int64_t ClockOffsetMs() const override { return applied().clock_offset_ms; }
@@ -129,6 +138,7 @@ class DataStateMachine final : public StateMachine {
   bool IsBatchFull() const;
   void WritePart(const CommittedEntry& entry, std::size_t commands);
   void WriteBatch(LogIndex index, Term term);
+  void PinView();
   void CollectEvents(LogIndex index);
   void TellClients();
   void ForgetEvents();
@@ -154,7 +164,8 @@ class DataStateMachine final : public StateMachine {
   Term last_term_;  // of the last entry that was applied whole
   std::optional<MutexLock> large_command_lock_;
   const std::function<void()> on_large_command_;
-  bool is_marked_ = false;  // by the entry that was applied last
+  bool is_marked_ = false;                      // by the entry that was applied last
+  std::optional<std::uint64_t> pins_for_move_;  // likewise
 };
 
 }  // namespace seshat
