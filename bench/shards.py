@@ -8,36 +8,43 @@ import argparse
 import binascii
 import concurrent.futures
 import contextlib
+import functools
 import itertools
 import json
 import pathlib
 import random
+import re
 import selectors
 import socket
 import statistics
 import sys
 import tempfile
+import threading
 import time
 
 from compare import machine, resident_mib
-from probes import MB, Probe, latency, write_keys
+from probes import BATCH, MB, Connection, Probe, key_name, latency, write_keys
 from servers import KEYS, ROOT, VALUE, processor_us, resp
 
-from cluster import Cluster, run, wait_until  # noqa: E402 (servers.py has set the path)
+from cluster import Cluster, Node, run, wait_until  # noqa: E402 (servers.py has set the path)
 
 CLIENTS = 50
 SLOTS = 16_384
 MOVED_VALUE_BYTES = 1000
+# The size at which a shard splits at the latest, and the default limit on a move's changed keys.
+LARGEST_SHARD_BYTES = 64 << 30
+CHANGES_BYTES_MAX = 512 << 20
 # Nothing moves unless it is told to.
 SETTINGS = {"SESHAT_SHARDS_BALANCE": "no", "SESHAT_SHARDS_MOVES_MAX": "16",
             "SESHAT_REDIS_MODE": "hybrid"}
 
 
 @contextlib.contextmanager
-def started(shards, leader=1, nodes=3):
+def started(shards, leader=1, nodes=3, settings=None):
     """`leader` leads all shards, so that their number alone makes a difference."""
+    environment = SETTINGS | (settings or {})
     with tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build") as directory, \
-            Cluster(directory, nodes, shards=shards, environment=SETTINGS) as cluster:
+            Cluster(directory, nodes, shards=shards, environment=environment) as cluster:
         def leads_all():
             node = cluster.node(leader)
             others = [group["group_id"] for group in node.status()["groups"]
@@ -213,6 +220,92 @@ def measure_move(arguments):
         return split_second_shard(cluster, keys, arguments.seconds, arguments.pause_ms / 1000)
 
 
+def try_to_set(port: int, rows: list[tuple[bytes, bytes]]) -> bool:
+    """False if a write fails, as it may during an election."""
+    try:
+        with contextlib.closing(Connection(port)) as connection:
+            connection.set_all(rows)
+    except RuntimeError:
+        return False
+    return True
+
+
+def overwrite(port: int, keys: int, stop: threading.Event) -> tuple[int, dict[int, bytes]]:
+    """Sets random keys in pipelines. Returns how many, and how the value of each key begins."""
+    count, tags = 0, {}
+    rest = random.randbytes(MOVED_VALUE_BYTES - 8)
+    while not stop.is_set():
+        batch = {random.randrange(keys): random.randbytes(8) for _ in range(BATCH)}
+        rows = [(key_name(number), tag + rest) for number, tag in batch.items()]
+        wait_until(functools.partial(try_to_set, port, rows), 60, "a shard that takes writes")
+        count += len(batch)
+        tags |= batch
+    return count, tags
+
+
+def check_values(node: Node, keys: int, tags: dict[int, bytes]) -> None:
+    with node.client() as client:
+        if client.dbsize() != keys:
+            sys.exit(f"the cluster has {client.dbsize()} keys instead of {keys}")
+        numbers = list(tags)
+        for first in range(0, len(numbers), BATCH):
+            batch = numbers[first:first + BATCH]
+            for number, value in zip(batch, client.mget(map(key_name, batch))):
+                if value[:8] != tags[number]:
+                    sys.exit(f"{key_name(number)!r} has lost its last write")
+
+
+def bytes_sent(sender: Node, receiver: int) -> float:
+    pattern = rf'^\w*transport_bytes_sent_total{{.*peer\w*="{receiver}".*}} (\S+)'
+    return sum(map(float, re.findall(pattern, sender.metrics(), re.MULTILINE)))
+
+
+def split_under_load(size: int, kills_leader: bool) -> dict[str, float]:
+    keys = size // MOVED_VALUE_BYTES
+    limit = max(1 << 20, CHANGES_BYTES_MAX * size // LARGEST_SHARD_BYTES)
+    settings = {"SESHAT_SHARDS_MOVE_CHANGES_BYTES_MAX": f"{limit >> 10}KiB"}
+    with started(1, leader=None, nodes=6, settings=settings) as cluster:
+        fill_second_shard(cluster, keys)
+        wait_idle(cluster)
+        leader, *followers = cluster.replicas_of("key")
+        founder = next(node for node in cluster.nodes if node not in (leader, *followers))
+        stop = threading.Event()
+        sent = -sum(bytes_sent(node, founder.id) for node in (leader, *followers))
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            writer = pool.submit(overwrite, followers[0].client_port, keys, stop)
+            try:
+                begun = time.monotonic()
+                split = pool.submit(ask, founder, "shard", "split", 2)
+                if kills_leader:
+                    wait_until(lambda: bytes_sent(leader, founder.id) > size / 4, 600, "half is sent")
+                    sent += bytes_sent(leader, founder.id)
+                    leader.kill()
+                    leader.start()
+                while not split.done() and sum(each["slot_count"] > 0 for each in founder.shards()) < 2:
+                    time.sleep(0.1)
+                seconds = time.monotonic() - begun
+            finally:
+                stop.set()
+            sent += sum(bytes_sent(node, founder.id) for node in (leader, *followers))
+            split.result()
+            writes, tags = writer.result()
+        check_values(followers[0], keys, tags)
+        logs = "".join(node.log_path.read_text() for node in cluster.nodes)
+        locked_ms = max(map(float, re.findall(r"shard 3; their slots were locked for (\d+)", logs)))
+        return {"s until the hand-over": seconds, "writes a second": writes / seconds,
+                "limit MiB": limit / 2**20, "attempts": logs.count("copying slots 8192-"),
+                "overflows": logs.count("too many keys have changed"),
+                "MB that move": size / 2 / MB, "MB sent to one founder": sent / MB,
+                "ms locked": locked_ms}
+
+
+def measure_large_split(arguments: argparse.Namespace) -> dict[str, dict[str, float]]:
+    """A shard splits under write load, with the limit on changed keys lowered in proportion to the
+    largest shard. Target: it finishes, and a leader change does not make it send the keys again."""
+    return {name: split_under_load(arguments.large_bytes, kills_leader)
+            for name, kills_leader in (("one leader", False), ("leader killed halfway", True))}
+
+
 def measure_idle(arguments):
     """Each node has all shards. Target: under 2% of a core with 200."""
     found = {}
@@ -273,8 +366,8 @@ def measure_backup(arguments: argparse.Namespace) -> dict[str, dict[str, float]]
 
 
 PARTS = {"count": measure_count, "forward": measure_forward, "mset": measure_mset,
-         "move": measure_move, "idle": measure_idle, "hand-over": measure_hand_over,
-         "backup": measure_backup}
+         "move": measure_move, "large-split": measure_large_split, "idle": measure_idle,
+         "hand-over": measure_hand_over, "backup": measure_backup}
 
 
 def print_table(part, rows):
@@ -295,6 +388,8 @@ def main():
     parser.add_argument("--seconds", type=float, default=2, help="of a case in a round")
     parser.add_argument("--counts", type=int, nargs="+", default=[1, 4, 16, 64], help="of shards")
     parser.add_argument("--bytes", type=int, default=2000 * MB, help="of the shard that splits")
+    parser.add_argument("--large-bytes", type=int, default=3 << 30,
+                        help="of the shard that splits under load")
     parser.add_argument("--pause-ms", type=float, default=2,
                         help="of each client between requests during the split; with 0, the two "
                              "clients keep more than a core busy")
