@@ -1,10 +1,12 @@
 // `seshat status`: exits with 1 if the node reports a problem.
 #include <fmt/format.h>
 
+#include <cstddef>
 #include <string>
 #include <utility>
 
 #include "operator_commands.h"
+#include "seshat/admin/top_output.h"
 #include "status_output.h"
 
 namespace seshat {
@@ -47,10 +49,33 @@ void AddCredentialProblems(const OperatorClient& asked, v1::StatusReport& report
   }
 }
 
+// The status needs no password, so it names no key. The inquiry needs an operator's rights.
+void AddKeyNames(const OperatorClient& asked, v1::LimitReport& limit) {
+  constexpr std::size_t kNamesMax = 5;
+  const bool has_busy_slot = limit.kind() == "key";
+  if (!has_busy_slot && limit.spanning_percent() == 0) return;
+  v1::InquiryRequest request;
+  request.mutable_traffic();
+  const Result<v1::InquiryResponse> response = asked.Inquire(request);
+  if (!response) return;
+  v1::TrafficReport traffic = MergeTraffic(*response);
+  v1::TrafficReport wanted;
+  for (const v1::KeyTraffic& key : traffic.keys()) {
+    if (has_busy_slot && key.slot() == limit.busy_slot()) *wanted.add_keys() = key;
+  }
+  wanted.mutable_spanning_prefixes()->Swap(traffic.mutable_spanning_prefixes());
+  wanted = ForDisplay(std::move(wanted), kNamesMax);
+  for (const v1::KeyTraffic& row : wanted.keys()) limit.add_busy_keys(row.key());
+  for (const v1::PrefixTraffic& row : wanted.spanning_prefixes()) {
+    limit.add_spanning_prefixes(row.prefix());
+  }
+}
+
 CommandResult RunStatus(const OperatorClient& node, bool as_json) {
   Result<v1::StatusReport> report = node.GetStatus();
   if (report && (node.has_secret() || node.tls() != nullptr)) AddCredentialProblems(node, *report);
   if (!report) return NoAnswer(report.error());
+  if (report->has_limit()) AddKeyNames(node, *report->mutable_limit());
   fmt::print("{}", as_json ? ToJson(*report) : ToTable(*report));
   return report->healthy() ? 0 : kExitFailure;
 }

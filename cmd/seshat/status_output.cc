@@ -50,7 +50,7 @@ std::string MovesSection(const google::protobuf::RepeatedPtrField<v1::ShardRepor
 std::string SharesSection(const v1::StatusReport& report) {
   const auto has_slots = [](const v1::ShardReport& shard) { return shard.slot_count() > 0; };
   std::vector<std::vector<std::string>> rows = {
-      {"NODE", "REPLICAS", "SIZE", "LEADS", "COMMANDS/S"}};
+      {"NODE", "REPLICAS", "SIZE", "LEADS", "COMMANDS/S", "CPU"}};
   for (const v1::MemberReport& member : report.nodes()) {
     std::uint64_t replicas = 0;
     std::uint64_t bytes = 0;
@@ -67,10 +67,34 @@ std::string SharesSection(const v1::StatusReport& report) {
       load += shard.commands_per_second();
     }
     rows.push_back({std::to_string(member.node_id()), std::to_string(replicas), SizeText(bytes),
-                    std::to_string(leads), std::to_string(load)});
+                    std::to_string(leads), std::to_string(load),
+                    fmt::format("{}%", member.cpu_percent())});
   }
   return fmt::format("\nshards with slots: {} (`seshat shard list` shows each)\n{}",
                      std::ranges::count_if(report.shards(), has_slots), AlignedRows(rows));
+}
+
+std::string LimitSection(const v1::LimitReport& limit) {
+  if (limit.kind().empty()) return "";
+  std::vector<std::string> lines = {limit.summary()};
+  if (!limit.busy_keys().empty()) {
+    lines.push_back(
+        fmt::format("Its busiest keys: \"{}\"", fmt::join(limit.busy_keys(), "\", \"")));
+  }
+  if (!limit.advice().empty()) lines.push_back(limit.advice());
+  if (limit.spanning_percent() > 0) {
+    lines.push_back(fmt::format(
+        "{}% of the commands need the coordinator when their keys are in several shards.",
+        limit.spanning_percent()));
+  }
+  if (!limit.spanning_prefixes().empty()) {
+    lines.push_back(fmt::format("Prefixes that need a hash tag: \"{}\"",
+                                fmt::join(limit.spanning_prefixes(), "\", \"")));
+  }
+  const auto would = [](bool helps) { return helps ? "would" : "would not"; };
+  lines.push_back(fmt::format("More nodes {} help. The mode `cluster` {} help.",
+                              would(limit.more_nodes_help()), would(limit.cluster_mode_helps())));
+  return Section("what limits the cluster", lines);
 }
 
 std::string ArchiveSection(const v1::ArchiveHealth& archive) {
@@ -199,6 +223,7 @@ std::string ToTable(const v1::StatusReport& report) {
   out += MovesSection(report.shards());
   out += Section("the balancer's latest steps",
                  {report.balancer_steps().begin(), report.balancer_steps().end()});
+  out += LimitSection(report.limit());
   out += ArchiveSection(report.archive());
   const std::string& tolerance = report.fault_tolerance().summary();
   if (!tolerance.empty()) out += "\n" + tolerance + "\n";

@@ -75,6 +75,23 @@ TEST(StatusCommandTest, ShowsZonesAndFaultToleranceIfTheNodeReportsThem) {
                                         "    \"nodes\": 1,\n    \"zones\": 0,"));
 }
 
+TEST(StatusCommandTest, SaysWhatLimitsTheClusterOnceThatIsKnown) {
+  v1::StatusReport report = TwoNodeReport();
+  EXPECT_THAT(ToTable(report), testing::Not(HasSubstr("what limits")));
+
+  v1::LimitReport& limit = *report.mutable_limit();
+  limit.set_kind("key");
+  limit.set_summary("One key.");
+  limit.add_busy_keys("a");
+  limit.add_busy_keys("{a}b");
+  limit.set_cluster_mode_helps(true);
+
+  EXPECT_THAT(
+      ToTable(report),
+      HasSubstr("what limits the cluster:\n  One key.\n  Its busiest keys: \"a\", \"{a}b\"\n"
+                "  More nodes would not help. The mode `cluster` would help.\n"));
+}
+
 TEST(StatusCommandTest, TableShowsTheSnapshotAndWhichOneIsBeingFetched) {
   v1::StatusReport report = TwoNodeReport();
   EXPECT_THAT(ToTable(report), HasSubstr("yes     8 (fetching 20)\n"));

@@ -38,6 +38,7 @@ v1::TrafficReport MergeTraffic(const v1::InquiryResponse& response) {
   std::map<std::tuple<std::uint64_t, std::string, std::uint64_t>, v1::KeyTraffic> keys;
   std::map<std::string, v1::CommandTraffic> commands;
   std::map<std::tuple<std::string, std::string, std::string>, v1::ClientTraffic> clients;
+  std::map<std::string, v1::PrefixTraffic> prefixes;
   for (const v1::InquiryAnswer& answer : response.nodes()) {
     if (!answer.has_traffic()) {
       v1::NodeTraffic& node = *sum.add_nodes();
@@ -54,10 +55,13 @@ v1::TrafficReport MergeTraffic(const v1::InquiryResponse& response) {
     for (const v1::CommandTraffic& row : part.commands()) AddCalls(commands[row.command()], row);
     for (const v1::ClientTraffic& row : part.clients())
       AddCalls(clients[{row.host(), row.user(), row.name()}], row);
+    for (const v1::PrefixTraffic& row : part.spanning_prefixes())
+      AddCalls(prefixes[row.prefix()], row);
   }
   ListByCalls(keys, *sum.mutable_keys());
   ListByCalls(commands, *sum.mutable_commands());
   ListByCalls(clients, *sum.mutable_clients());
+  ListByCalls(prefixes, *sum.mutable_spanning_prefixes());
   return sum;
 }
 
@@ -65,6 +69,9 @@ v1::TrafficReport ForDisplay(v1::TrafficReport report, std::size_t rows_max) {
   KeepHeaviest(*report.mutable_keys(), rows_max, &v1::KeyTraffic::calls);
   KeepHeaviest(*report.mutable_commands(), rows_max, &v1::CommandTraffic::calls);
   KeepHeaviest(*report.mutable_clients(), rows_max, &v1::ClientTraffic::calls);
+  KeepHeaviest(*report.mutable_spanning_prefixes(), rows_max, &v1::PrefixTraffic::calls);
+  for (v1::PrefixTraffic& row : *report.mutable_spanning_prefixes())
+    row.set_prefix(DisplayedName(row.prefix()));
   for (v1::KeyTraffic& row : *report.mutable_keys())
     row.set_key(DisplayedName(row.key(), row.key_bytes()));
   for (v1::ClientTraffic& row : *report.mutable_clients()) {

@@ -3,12 +3,14 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <cmath>
 #include <cstddef>
 #include <functional>
 #include <optional>
 #include <utility>
 
 #include "leader_move.h"
+#include "load_rules.h"
 #include "planner.h"
 #include "seshat/base/mutex.h"
 #include "seshat/cluster/shard_host.h"
@@ -30,6 +32,9 @@ constexpr Duration kCompactionDelay = std::chrono::seconds(2);
 // Clients may keep producing garbage, which must not hold up splits for good.
 constexpr Duration kGarbageWaitMax = std::chrono::minutes(10);
 constexpr double kLoadSmoothingSeconds = 10;
+constexpr double kRateMin = 0.01;  // commands a second
+// What the system group's leader has said of the load is no longer shown after this time.
+constexpr Duration kSummaryLifetime = std::chrono::seconds(10);
 constexpr std::size_t kReportsWaitingMax = 4096;
 
 // Threads: owned by its executor, but for the methods of Balancer.
@@ -37,9 +42,9 @@ class NodeBalancer final : public Balancer, public std::enable_shared_from_this<
  public:
   NodeBalancer(NodeId self, const BalanceOptions& options, BalancerPorts ports)
       : self_(self),
-        options_(options),
         ports_(std::move(ports)),
-        started_at_(ports_.clock->Now()) {}
+        started_at_(ports_.clock->Now()),
+        options_(options) {}
 
   void ScheduleRound(Duration delay) {
     ports_.executor->PostAt(ports_.clock->Now() + delay, [weak = weak_from_this()] {
@@ -56,9 +61,6 @@ class NodeBalancer final : public Balancer, public std::enable_shared_from_this<
  private:
   // Of a replica on this node.
   struct Meter {
-    std::uint64_t writes = 0;
-    std::uint64_t reads = 0;
-    double load = 0;
     std::optional<std::uint64_t> bytes;
     std::size_t slots = 0;
     MonotonicTime compact_at = kNever;
@@ -81,6 +83,7 @@ class NodeBalancer final : public Balancer, public std::enable_shared_from_this<
 
   void Round();
   void Measure(const ClusterState& state, MonotonicTime now);
+  void MeasureLoad(double seconds);
   void CompactIfShrunk(const ShardPlacement& shard, const ClusterState& state, Meter& meter);
   void ExportMetrics(const ClusterState& state) const;
   NodeReport MakeReport();
@@ -91,11 +94,14 @@ class NodeBalancer final : public Balancer, public std::enable_shared_from_this<
   void Explain(const BalanceStep& step);
 
   const NodeId self_;
-  const BalanceOptions options_;
   const BalancerPorts ports_;
   const MonotonicTime started_at_;
 
+  BalanceOptions options_;
   std::map<GroupId, Meter> meters_;
+  NodeLoad load_;
+  bool is_load_reported_ = true;
+  MonotonicTime summary_heard_at_;
   MonotonicTime measured_at_ = started_at_;
   NodeId reporting_to_;                   // whose answer is awaited
   std::pair<Term, std::uint64_t> known_;  // of the last briefing
@@ -111,6 +117,7 @@ class NodeBalancer final : public Balancer, public std::enable_shared_from_this<
 
 void NodeBalancer::Round() {
   const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  if (ports_.options) options_ = ports_.options();
   ScheduleRound(state->shards.size() > 1 || options_.count_min > 1 ? kRoundInterval
                                                                    : kSlowInterval);
   const std::shared_ptr<GroupDriver> system = ports_.groups->Find(kSystemGroup);
@@ -127,6 +134,7 @@ void NodeBalancer::Round() {
   }
   const Term term(view.term);
   if (!survey_ || survey_->term() != term) survey_.emplace(options_, term, Overview().steps);
+  survey_->set_options(options_);
   survey_->Observe(state, now);
   Follow(survey_->OnReport(self_, MakeReport()));
   const bool is_due = now >= plan_at_ || state->shard_map_version != planned_version_;
@@ -134,21 +142,13 @@ void NodeBalancer::Round() {
 }
 
 void NodeBalancer::Measure(const ClusterState& state, MonotonicTime now) {
-  const double seconds = std::chrono::duration<double>(now - measured_at_).count();
+  MeasureLoad(std::chrono::duration<double>(now - measured_at_).count());
   measured_at_ = now;
-  // A counter may begin anew: CONFIG RESETSTAT.
-  const auto advance = [](std::uint64_t& last, std::uint64_t count) {
-    return count - std::min(count, std::exchange(last, count));
-  };
   for (const auto& [group, driver] : ports_.groups->All()) {
     const ShardPlacement* const shard = state.FindShard(group);
     const std::shared_ptr<const DataGroupInfo> info = ports_.service->InfoOf(group);
     if (shard == nullptr || info == nullptr) continue;
     Meter& meter = meters_[group];
-    const std::uint64_t writes = advance(meter.writes, info->commands_applied);
-    const std::uint64_t reads = advance(meter.reads, info->lookups.hits + info->lookups.misses);
-    meter.load += (static_cast<double>(writes + reads) / seconds - meter.load) *
-                  std::min(1.0, seconds / kLoadSmoothingSeconds);
     meter.bytes.reset();
     meter.has_garbage = info->garbage_objects > 0;
     CompactIfShrunk(*shard, state, meter);
@@ -156,6 +156,28 @@ void NodeBalancer::Measure(const ClusterState& state, MonotonicTime now) {
   std::erase_if(meters_, [&](const auto& meter) { return !ports_.groups->Find(meter.first); });
   MutexLock lock(mutex_);
   std::erase_if(overview_.shards, [&](const auto& shard) { return state.HasEnded(shard.first); });
+  if (now - summary_heard_at_ >= kSummaryLifetime) overview_.load = {};
+}
+
+// Each figure is an exponential moving average.
+void NodeBalancer::MeasureLoad(double seconds) {
+  const double weight = std::min(1.0, seconds / kLoadSmoothingSeconds);
+  TrafficByShard rates;
+  for (const auto& [group, rate] : load_.traffic) {
+    if (rate.commands >= kRateMin) rates[group].Add(rate, 1 - weight);
+  }
+  for (const auto& [group, counts] : ports_.service->TakeTraffic()) {
+    ShardTraffic& rate = rates[group];
+    rate.Add(counts, weight / seconds);
+    KeepBusiestSlots(rate);
+  }
+  load_.traffic = std::move(rates);
+  const CpuUse cpu = ports_.cpu ? ports_.cpu() : CpuUse();
+  load_.cpu = {.of_quota = std::lerp(load_.cpu.of_quota, cpu.of_quota, weight),
+               .of_thread = std::lerp(load_.cpu.of_thread, cpu.of_thread, weight),
+               .thread = cpu.thread.empty() ? load_.cpu.thread : cpu.thread};
+  load_.disk_bytes = ports_.disk_bytes ? ports_.disk_bytes() : 0;
+  is_load_reported_ = false;
 }
 
 // Removed keys take room until they are compacted, and the shard would be split again for them.
@@ -197,6 +219,7 @@ NodeReport NodeBalancer::MakeReport() {
                     .known_version = known_.second,
                     .replicas = ports_.cluster->Get()->ReplicasOfAShard(options_.replicas),
                     .count_min = options_.count_min};
+  if (!std::exchange(is_load_reported_, true)) report.load = load_;
   for (const auto& [group, driver] : ports_.groups->All()) {
     const Term term(driver->view().term);
     if (!driver->view().is_leader) continue;
@@ -211,7 +234,6 @@ NodeReport NodeBalancer::MakeReport() {
                           .term = term,
                           .keys = keys,
                           .bytes = *meter.bytes,
-                          .load = static_cast<std::uint64_t>(meter.load),
                           .keys_moved = info->keys_moved,
                           .is_shrinking = meter.is_compacting || meter.compact_at != kNever});
   }
@@ -252,6 +274,9 @@ void NodeBalancer::Follow(const Briefing& briefing) {
   MutexLock lock(mutex_);
   for (const ShardFigures& shard : briefing.shards) overview_.shards[shard.group] = shard;
   if (!briefing.steps.empty()) overview_.steps = briefing.steps;
+  if (!briefing.load) return;
+  overview_.load = *briefing.load;
+  summary_heard_at_ = ports_.clock->Now();
 }
 
 void NodeBalancer::HandOver(GroupId group, NodeId to) const {

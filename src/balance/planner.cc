@@ -3,22 +3,29 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cmath>
 #include <cstddef>
 #include <functional>
 #include <map>
+#include <ranges>
 #include <tuple>
 #include <utility>
 
 #include "distribution.h"
+#include "load_rules.h"
 #include "seshat/base/check.h"
 #include "seshat/cluster/zone_map.h"
 
 namespace seshat {
 namespace {
 
-// Hashing spreads keys evenly. So a shard with this many times the mean bytes or load per slot owes
+// Hashing spreads keys evenly. So a shard with this many times the mean bytes per slot owes
 // them to a few keys or hash tags, and no split divides those.
 constexpr double kDensityMax = 3;
+// Splits for load stop at this many shards for each node.
+constexpr std::size_t kShardsPerNodeMax = 2;
+// A shard is split for load only if it has this many times the commands of the mean node.
+constexpr double kLoadAboveMeanMin = 1.15;
 // What has merged must grow by this factor before it splits again.
 constexpr std::uint64_t kGrowthAfterMerge = 8;
 
@@ -42,6 +49,42 @@ std::string ListText(const std::vector<NodeId>& nodes) {
 std::string WeightText(std::size_t weight, double value) {
   return weight == 0 ? fmt::format("{:.0f} MiB", value / (1 << 20))
                      : fmt::format("{:.0f} commands/s", value);
+}
+
+std::uint64_t SplitBytesForDisks(const std::vector<NodeCondition>& nodes) {
+  constexpr std::uint64_t kMin = std::uint64_t{8} << 30;
+  constexpr std::uint64_t kMax = std::uint64_t{64} << 30;
+  std::uint64_t smallest = 0;
+  for (const NodeCondition& node : nodes) {
+    if (node.disk_bytes != 0 && (smallest == 0 || node.disk_bytes < smallest)) {
+      smallest = node.disk_bytes;
+    }
+  }
+  return std::clamp(smallest / 4, kMin, kMax);
+}
+
+// How many of the highest `slots` have about half of the commands. The commands of the slots that
+// `traffic` does not list are taken to lie evenly.
+std::size_t SlotsOfUpperHalf(const SlotSet& slots, const ShardTraffic& traffic) {
+  double unlisted = traffic.commands;
+  for (const auto& [slot, commands] : traffic.by_slot) unlisted -= commands;
+  const std::size_t count = slots.Count();
+  const double each = std::max(unlisted, traffic.commands / 100) / static_cast<double>(count);
+  std::size_t best = count / 2;
+  double best_error = traffic.commands;
+  std::size_t lower = 0;
+  double below = 0;
+  for (const SlotRange& range : slots) {
+    for (Slot slot = range.first; slot <= range.last && ++lower < count; slot = slot.Next()) {
+      const auto listed = traffic.by_slot.find(slot);
+      below += each + (listed == traffic.by_slot.end() ? 0 : listed->second);
+      const double error = std::abs(below - traffic.commands / 2);
+      if (error >= best_error) continue;
+      best_error = error;
+      best = count - lower;
+    }
+  }
+  return best;
 }
 
 // One run of PlanSteps. Each step changes its picture, so that the next one reckons with it.
@@ -71,7 +114,7 @@ class Plan {
     bool IsFirst() const { return id() == kFirstDataGroup; }
     bool IsFree() const { return !is_moving && !has_step && condition.leader != kNoNode; }
     Weights weights() const {
-      return {static_cast<double>(condition.bytes), static_cast<double>(condition.load)};
+      return {static_cast<double>(condition.bytes), condition.traffic.commands};
     }
   };
   using Take = std::function<void(const Distribution::Shift&, std::string_view cause,
@@ -81,21 +124,26 @@ class Plan {
   void Repair(Shard& shard);
   void SpreadOverZones(Shard& shard);
   void SplitForCount();
-  void SplitForWeights();
+  void SplitForSize();
+  // Makes as many equal shards as there are nodes, over several runs. False: that is not needed.
+  bool SpreadOverNodes();
+  void EvenSlots(const std::string& reason);
+  void SplitBusy();
   void VacateFirst();
   void MergeCold();
   void EvenReplicas();
   void EvenLeaders();
 
   void Split(Shard& shard, std::size_t slots, std::string_view cause, const std::string& reason);
+  void MoveSlots(Shard& from, Shard& to, std::size_t slots, const std::string& reason);
   void Place(Shard& shard, std::vector<NodeId> nodes, std::string_view cause,
              const std::string& reason);
   void Add(Shard& shard, BalanceStep step, const std::string& reason);
   // Takes the shifts of one remedy. False: there is none.
   bool Even(Distribution& distribution, bool of_leaders, const Distribution::IsAllowed& is_allowed,
             const Take& take);
-  // The host to add to `nodes`: in the zone that has the fewest of them, and then with the fewest
-  // replicas. Null: no host is left.
+  // The host to add to `nodes`: in the zone that has the fewest of them, then with the fewest
+  // replicas, and then the least busy. Null: no host is left.
   const Host* BestHost(const std::vector<NodeId>& nodes) const;
   // Adds hosts until there are enough, or no host is left. With `may_wait` it also stops where a
   // silent node would give a better spread, which saves copying the shard twice.
@@ -106,6 +154,8 @@ class Plan {
   void CountReplicas(const std::vector<NodeId>& nodes, bool are_added);
   // Whether a split would let the shard's keys spread over more nodes than have them now.
   bool HasSpareHost(const Shard& shard) const;
+  // Why the shard is too busy, if a split would relieve it. Otherwise empty.
+  std::string WhyBusy(const Shard& shard) const;
   // The number of shards that merges must leave.
   std::size_t CountToKeep() const;
   bool MayMerge(const Shard& shard) const;
@@ -114,11 +164,15 @@ class Plan {
     return *std::ranges::lower_bound(shards_, group, {}, &Shard::id);
   }
   Weights Floor() const {
+    // A few commands are worth a shift if they keep a node busy.
+    const bool is_any_busy = std::ranges::any_of(
+        hosts_, [&](const Host& host) { return host.condition.busy_for > LoadPatience(options_); });
     return {static_cast<double>(options_.split_bytes) / 2,
-            static_cast<double>(options_.split_load) / 10};
+            is_any_busy ? 1 : static_cast<double>(HeavyLoad(options_)) / 10};
   }
 
   const ClusterState& state_;
+  const ClusterCondition& condition_;
   const BalanceOptions& options_;
   const ZoneMap zones_;
   std::vector<Host> hosts_;
@@ -128,6 +182,7 @@ class Plan {
   std::size_t replicas_ = 0;         // that a shard can have, once silent nodes are back
   std::vector<Shard> shards_;
   std::size_t serving_ = 0;  // shards with slots
+  ShardTraffic traffic_;     // of all shards
   std::size_t replica_moves_ = 0;
   std::size_t slot_moves_ = 0;
   std::vector<BalanceStep> steps_;
@@ -135,7 +190,7 @@ class Plan {
 
 Plan::Plan(const ClusterState& state, const ClusterCondition& condition,
            const BalanceOptions& options)
-    : state_(state), options_(options), zones_(state) {
+    : state_(state), condition_(condition), options_(options), zones_(state) {
   const bool has_zones = zones_.CountZones() > 0;
   for (std::size_t i = 0; i < state.members.size(); ++i) {
     const NodeId id = state.members[i].id;
@@ -158,6 +213,7 @@ Plan::Plan(const ClusterState& state, const ClusterCondition& condition,
     Shard& shard = shards_.emplace_back();
     shard.placement = &state.shards[i];
     shard.condition = condition.shards[i];
+    traffic_.Add(shard.condition.traffic);
     shard.nodes = shard.IsFirst() ? shard.placement->replicas : shard.placement->wanted;
     shard.slots = shard.placement->slots.Count();
     shard.is_moving = shard.nodes != shard.placement->replicas;
@@ -210,9 +266,12 @@ std::vector<BalanceStep> Plan::Make() && {
   for (Shard& shard : shards_) SpreadOverZones(shard);
   SplitForCount();
   if (options_.is_on) {
-    SplitForWeights();
-    VacateFirst();
-    MergeCold();
+    if (!SpreadOverNodes()) {
+      SplitForSize();
+      SplitBusy();
+      VacateFirst();
+      MergeCold();
+    }
     // The picture lacks the shards that these steps make.
     if (steps_.empty()) EvenReplicas();
     if (steps_.empty()) EvenLeaders();
@@ -303,28 +362,108 @@ void Plan::SplitForCount() {
   }
 }
 
-void Plan::SplitForWeights() {
-  Weights total = {};
-  for (const Shard& shard : shards_) {
-    for (std::size_t w = 0; w < total.size(); ++w) total[w] += shard.weights()[w];
-  }
+void Plan::SplitForSize() {
+  double total = 0;
+  for (const Shard& shard : shards_) total += shard.weights()[0];
   for (Shard& shard : shards_) {
     const ShardCondition& condition = shard.condition;
-    // Commands across shards are slow, so a split must gain room or CPU.
-    if (condition.is_held || !HasSpareHost(shard)) continue;
-    const Weights own = shard.weights();
-    const double share_max = kDensityMax * static_cast<double>(shard.slots) / kSlotCount;
-    // A split helps against load only if it brings nodes into play that have less to do.
-    const bool can_spread = own[1] * static_cast<double>(hosts_.size()) > total[1];
-    if (condition.bytes > options_.split_bytes && !condition.is_shrinking &&
-        own[0] < share_max * total[0]) {
-      Split(shard, shard.slots / 2, "large_shard",
-            fmt::format("it has {}, more than shards.split_bytes", WeightText(0, own[0])));
-    } else if (condition.is_hot && can_spread && own[1] < share_max * total[1]) {
-      Split(shard, shard.slots / 2, "hot_shard",
-            fmt::format("it takes {}, more than shards.split_commands_per_second",
-                        WeightText(1, own[1])));
+    // Commands across shards cost more, so a split must gain room.
+    if (condition.bytes <= options_.split_bytes || condition.is_shrinking || condition.is_held ||
+        !HasSpareHost(shard)) {
+      continue;
     }
+    const double own = shard.weights()[0];
+    if (own >= kDensityMax * static_cast<double>(shard.slots) / kSlotCount * total) continue;
+    Split(shard, shard.slots / 2, "large_shard",
+          fmt::format("it has {}, more than shards.split_bytes", WeightText(0, own)));
+  }
+}
+
+std::string Plan::WhyBusy(const Shard& shard) const {
+  const ShardCondition& condition = shard.condition;
+  const ShardTraffic& traffic = condition.traffic;
+  const auto leader = host_of_.find(condition.leader);
+  // Nodes are often added one after another, and the split should be for all of them.
+  if (leader == host_of_.end() || condition_.members_unchanged_for < LoadPatience(options_)) {
+    return "";
+  }
+  const NodeCondition& node = hosts_[leader->second].condition;
+  if (!condition.is_hot && node.busy_for <= LoadPatience(options_)) return "";
+  // Just after a move, the figures still count the slots that have left.
+  if (condition.unchanged_for < LoadPatience(options_) || condition.is_held ||
+      traffic.commands < 1 || DominantSlot(traffic) || NeedsCoordinator(traffic) ||
+      !HasSpareHost(shard)) {
+    return "";
+  }
+  if (serving_ == 1 && hosts_.size() < NodesForASplit(traffic, options_.replicas)) return "";
+  // What shard 1 costs the nodes beyond its replicas ends when it is split.
+  const bool is_any_idle =
+      shard.IsFirst() || std::ranges::any_of(hosts_, [](const Host& host) {
+        return !host.condition.is_full && host.condition.cpu.Highest() < kIdleCpu;
+      });
+  // Otherwise something else keeps the leader busy, such as its own clients.
+  const bool is_above_mean =
+      traffic.commands * static_cast<double>(hosts_.size()) > kLoadAboveMeanMin * traffic_.commands;
+  if (!is_any_idle || !is_above_mean) return "";
+  if (!condition.is_hot) return CpuText(condition.leader, node.cpu);
+  return fmt::format("shard {} takes {}, more than shards.split_commands_per_second",
+                     shard.id().value(), WeightText(1, traffic.commands));
+}
+
+bool Plan::SpreadOverNodes() {
+  std::string reason(kForAllNodes);
+  if (!condition_.is_spreading) {
+    if (serving_ >= hosts_.size() || NeedsCoordinator(traffic_)) return false;
+    std::string why;
+    for (const Shard& shard : shards_) {
+      if (why.empty() && !IsOnFewSlots(shard.condition.traffic)) why = WhyBusy(shard);
+    }
+    if (why.empty()) return false;
+    reason += ", since " + why;
+  }
+  if (hosts_.size() <= options_.replicas) return false;
+  const std::size_t steps_before = steps_.size();
+  EvenSlots(reason);
+  return steps_.size() > steps_before || slot_moves_ > 0;
+}
+
+// Each slot moves once. Shards give what they have too much of, and shard 1 gives everything.
+void Plan::EvenSlots(const std::string& reason) {
+  const std::size_t count = std::max(hosts_.size() + silent_.size(), options_.count_min);
+  const std::size_t share = (kSlotCount + count - 1) / count;
+  const std::size_t tolerance = share / 20;
+  bool first_serves = shards_.front().slots > 0;
+  const auto may_change = [](const Shard& shard) {
+    return shard.slots > 0 && shard.IsFree() && !shard.condition.is_held;
+  };
+  for (Shard& from : shards_) {
+    if (!MayMove()) return;
+    if (!may_change(from) || (!from.IsFirst() && from.slots <= share + tolerance)) continue;
+    const std::size_t surplus = from.IsFirst() ? from.slots : from.slots - share;
+    if (serving_ - (first_serves ? 1 : 0) < count) {
+      const std::size_t slots = surplus <= share + tolerance ? surplus : share;
+      Split(from, slots, "hot_shard", reason);
+      if (from.has_step && slots == from.slots) first_serves = false;
+      continue;
+    }
+    Shard* to = nullptr;
+    for (Shard& shard : shards_ | std::views::drop(1)) {
+      if (may_change(shard) && shard.is_whole && shard.slots < (to ? to->slots : share))
+        to = &shard;
+    }
+    if (to != nullptr) MoveSlots(from, *to, std::min(surplus, share - to->slots), reason);
+  }
+}
+
+// For load that equal shards would not even out, or have not.
+void Plan::SplitBusy() {
+  for (Shard& shard : shards_) {
+    if (serving_ >= kShardsPerNodeMax * hosts_.size()) return;
+    if (serving_ < hosts_.size() && !IsOnFewSlots(shard.condition.traffic)) continue;
+    const std::string why = WhyBusy(shard);
+    if (why.empty()) continue;
+    Split(shard, SlotsOfUpperHalf(shard.placement->slots, shard.condition.traffic), "hot_shard",
+          why);
   }
 }
 
@@ -501,6 +640,17 @@ void Plan::Split(Shard& shard, std::size_t slots, std::string_view cause,
   Add(shard, {.change = std::move(change), .cause = cause, .text = std::move(text)}, reason);
 }
 
+void Plan::MoveSlots(Shard& from, Shard& to, std::size_t slots, const std::string& reason) {
+  ShardChange change{.kind = ShardChange::Kind::kMoveSlots,
+                     .to = to.id(),
+                     .slots = from.placement->slots.Highest(slots)};
+  ++slot_moves_;
+  to.is_moving = true;
+  std::string text =
+      fmt::format("gives slots {} to shard {}", change.slots.ToString(), to.id().value());
+  Add(from, {.change = std::move(change), .cause = "hot_shard", .text = std::move(text)}, reason);
+}
+
 void Plan::Place(Shard& shard, std::vector<NodeId> nodes, std::string_view cause,
                  const std::string& reason) {
   ++replica_moves_;
@@ -532,15 +682,15 @@ const Plan::Host* Plan::BestHost(const std::vector<NodeId>& nodes) const {
   // two of them would take all the work of a third that fails.
   const std::size_t start = (state_.shard_map_version + steps_.size()) * (nodes.size() + 1);
   const Host* best = nullptr;
-  std::size_t best_peers = 0;
+  std::tuple<std::size_t, std::size_t, int> best_rank;
   for (std::size_t i = 0; i < hosts_.size(); ++i) {
     const Host& host = hosts_[(start + i) % hosts_.size()];
-    const std::size_t peers = zones_.CountPeers(host.id, nodes);
-    const bool is_better = best == nullptr || peers < best_peers ||
-                           (peers == best_peers && host.replicas < best->replicas);
+    const std::tuple rank(zones_.CountPeers(host.id, nodes), host.replicas,
+                          host.condition.cpu.Rank());
+    const bool is_better = best == nullptr || rank < best_rank;
     if (!is_better || host.condition.is_full || Includes(nodes, host.id)) continue;
     best = &host;
-    best_peers = peers;
+    best_rank = rank;
   }
   return best;
 }
@@ -585,6 +735,7 @@ std::vector<BalanceStep> PlanSteps(const ClusterState& state, const ClusterCondi
   for (const NodeCondition& node : condition.nodes) {
     agreed.replicas = std::max(agreed.replicas, std::min<std::size_t>(node.replicas, kMembersMax));
   }
+  if (agreed.split_bytes == 0) agreed.split_bytes = SplitBytesForDisks(condition.nodes);
   return Plan(state, condition, agreed).Make();
 }
 

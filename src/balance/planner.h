@@ -14,6 +14,7 @@
 #include "seshat/base/ids.h"
 #include "seshat/base/time.h"
 #include "seshat/cluster/cluster_state.h"
+#include "seshat/cluster/load_figures.h"
 #include "seshat/cluster/shard_changes.h"
 
 namespace seshat {
@@ -24,27 +25,31 @@ inline constexpr Duration kSilentAfter = std::chrono::seconds(3);
 // and writes would wait until the transfer times out.
 inline constexpr Duration kOverdueAfter = std::chrono::milliseconds(400);
 
-// Far below `split_load`, so that what has merged does not split again.
-inline std::uint64_t ColdLoadMax(const BalanceOptions& options) {
-  return options.split_load / 50;
-}
+// The reason of each move that spreads the slots over all nodes begins with this.
+inline constexpr std::string_view kForAllNodes = "the load needs all nodes";
 
 struct NodeCondition {
   Duration silence{0};
   bool is_unfit = false;  // to lead, now or lately
   bool is_full = false;
-  std::uint64_t replicas = 0;   // NodeReport::replicas
-  std::uint64_t count_min = 0;  // NodeReport::count_min
+  std::uint64_t replicas = 0;    // NodeReport::replicas
+  std::uint64_t count_min = 0;   // NodeReport::count_min
+  std::uint64_t disk_bytes = 0;  // 0: unknown
+  Duration log_sync{0};
+  CpuUse cpu = {};
+  Duration busy_for{0};       // `cpu` has been at kBusyCpu or above
+  double commands_taken = 0;  // a second, from its own clients
 };
 
 struct ShardCondition {
   NodeId leader = {};   // or who was told to take over; kNoNode: none has reported lately
   Duration silence{0};  // since a leader reported it, or since it began
   std::uint64_t bytes = 0;
-  std::uint64_t load = 0;
+  ShardTraffic traffic = {};    // a second, from the clients of all nodes
+  double forwarded = 0;         // the part of it that other nodes than the leader took
   bool is_shrinking = false;    // ShardFigures::is_shrinking
   bool is_hot = false;          // its load has been above `split_load` for `rest`
-  Duration cold_for{0};         // it has been unchanged, and its load at most ColdLoadMax
+  Duration cold_for{0};         // it has been unchanged, with little load on nodes that do little
   Duration unchanged_for{0};    // its slots and replicas
   bool is_held = false;         // an operator has changed those lately
   Duration led_for{0};          // by `leader`
@@ -55,6 +60,8 @@ struct ShardCondition {
 struct ClusterCondition {
   std::vector<NodeCondition> nodes = {};
   std::vector<ShardCondition> shards = {};
+  Duration members_unchanged_for{0};
+  bool is_spreading = false;  // slots have lately moved kForAllNodes
 };
 
 struct BalanceStep {

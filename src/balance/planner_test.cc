@@ -13,6 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include "load_rules.h"
+
 namespace seshat {
 namespace {
 
@@ -80,21 +82,28 @@ struct ModelCluster {
     NodeId& leader = leaders[shard.group];
     if (!std::ranges::binary_search(shard.replicas, leader)) leader = shard.replicas.front();
     ShardCondition condition{.leader = leader, .unchanged_for = hours(1), .led_for = hours(1)};
+    std::uint64_t commands = 0;
     for (const SlotRange& range : shard.slots) {
       for (std::size_t slot = range.first.value(); slot <= range.last.value(); ++slot) {
         condition.bytes += bytes[slot];
-        condition.load += load[slot];
+        commands += load[slot];
+        if (load[slot] > load[slot ^ 1]) {
+          condition.traffic.by_slot[Slot(static_cast<Slot::Value>(slot))] =
+              static_cast<double>(load[slot]);
+        }
       }
     }
-    condition.is_hot = condition.load > options.split_load;
-    if (condition.load <= ColdLoadMax(options)) condition.cold_for = cold_for;
+    condition.traffic.commands = static_cast<double>(commands);
+    condition.is_hot = options.split_load != 0 && commands > options.split_load;
+    if (commands <= ColdLoadMax(options)) condition.cold_for = cold_for;
     if (distort) distort(condition);
     return condition;
   }
 
   // Plans once, and begins the steps.
   std::vector<BalanceStep> Step() {
-    ClusterCondition condition;
+    ClusterCondition condition{.members_unchanged_for = members_unchanged_for,
+                               .is_spreading = is_spreading};
     for (const ClusterMember& each : state.members) {
       condition.nodes.push_back(nodes[each.id.value()]);
       condition.nodes.back().count_min =
@@ -102,8 +111,10 @@ struct ModelCluster {
     }
     for (const ShardPlacement& each : state.shards) condition.shards.push_back(ConditionOf(each));
     std::vector<BalanceStep> steps = PlanSteps(state, condition, options);
+    if (steps.empty() && state.moves.empty()) is_spreading = false;
     for (const BalanceStep& step : steps) {
       if (step.change) {
+        is_spreading |= step.change->reason.starts_with(kForAllNodes);
         EXPECT_FALSE(ChangeShards(*step.change, state).IsError()) << step.text;
       } else {
         leaders[step.shard] = step.leader;
@@ -150,7 +161,7 @@ struct ModelCluster {
       if (shard.slots.empty()) continue;
       const ShardCondition condition = ConditionOf(shard);
       add("leaders", condition.leader, 1);
-      add("load", condition.leader, condition.load);
+      add("load", condition.leader, static_cast<std::uint64_t>(condition.traffic.commands));
       for (const NodeId node : shard.replicas) {
         add("replicas", node, 1);
         add("bytes", node, condition.bytes);
@@ -169,13 +180,15 @@ struct ModelCluster {
   }
 
   ClusterState state;
-  BalanceOptions options;
+  BalanceOptions options{.split_bytes = std::uint64_t{8} << 30, .split_load = 100'000};
   std::map<std::uint64_t, NodeCondition> nodes;
   std::map<GroupId, NodeId> leaders;
   std::vector<std::uint64_t> bytes = std::vector<std::uint64_t>(kSlotCount);
   std::vector<std::uint64_t> load = std::vector<std::uint64_t>(kSlotCount);
   std::map<NodeId, std::uint64_t> other_count_min;  // of nodes whose setting differs
   Duration cold_for{0};                             // of each shard with little load
+  Duration members_unchanged_for = hours(1);
+  bool is_spreading = false;
   std::function<void(ShardCondition&)> distort;
 };
 
@@ -253,7 +266,7 @@ TEST(PlannerTest, ADrainGoesOnWithoutATargetThatHasDied) {
 }
 
 TEST(PlannerTest, ADrainWaitsForASilentOrFullNodeRatherThanLoseAReplica) {
-  for (const NodeCondition node :
+  for (const NodeCondition& node :
        {NodeCondition{.silence = seconds(9)}, NodeCondition{.is_full = true}}) {
     ModelCluster cluster = Settled(4, 8);
     cluster.state.members[0].is_leaving = true;
@@ -323,17 +336,17 @@ TEST(PlannerTest, AHotShardSplitsOnlyWhileOtherNodesCanHelp) {
   EXPECT_TRUE(cluster.Step().empty());
 
   cluster.Grow(8);
-  EXPECT_EQ(cluster.Settle()["hot_shard"], 7);
+  EXPECT_EQ(cluster.Settle()["hot_shard"], 8);
   cluster.ExpectEven();
 }
 
-TEST(PlannerTest, OneHotOrHugeKeyCausesTwoSplits) {
+TEST(PlannerTest, OneHotKeyCausesNoSplitAndOneHugeKeyTwo) {
   ModelCluster hot(9, 1);
   ModelCluster huge(9, 1);
   hot.load[77] = 9 * hot.options.split_load;
   huge.bytes[77] = 9 * huge.options.split_bytes;
 
-  EXPECT_EQ(hot.Settle()["hot_shard"], 2);
+  EXPECT_EQ(hot.Settle()["hot_shard"], 0);
   EXPECT_EQ(huge.Settle()["large_shard"], 2);
 }
 
@@ -348,6 +361,118 @@ TEST(PlannerTest, NineNodesShareTheLoadOfAHotShardAndShardOneKeepsNone) {
   EXPECT_LE(std::ranges::max(cluster.Shares()["load"]), 1000 * kSlotCount / 8);
   EXPECT_GE(std::ranges::min(cluster.Shares()["leaders"]), 1);
   EXPECT_LE(std::ranges::max(cluster.Shares()["replicas"]), 6);
+}
+
+// Even load, with the default thresholds. Node 1 leads shard 1, and has been busy for long.
+ModelCluster Saturated(std::uint64_t nodes) {
+  ModelCluster cluster(nodes, 1);
+  cluster.options = {};
+  std::ranges::fill(cluster.load, 1);
+  cluster.nodes[1] = {.cpu = {.of_quota = 1}, .busy_for = hours(1)};
+  return cluster;
+}
+
+void ExpectEqualShardOnEachNode(ModelCluster& cluster) {
+  const std::size_t nodes = cluster.state.members.size();
+  EXPECT_TRUE(cluster.state.shards[0].slots.empty());
+  EXPECT_EQ(cluster.Shares()["leaders"], std::vector<double>(nodes, 1));
+  EXPECT_EQ(cluster.Shares()["replicas"], std::vector<double>(nodes, 3));
+  for (const double slots : cluster.Shares()["load"]) {
+    EXPECT_NEAR(slots * static_cast<double>(nodes) / kSlotCount, 1, 0.1);
+  }
+}
+
+TEST(PlannerTest, ABusyLeaderGivesEachNodeAnEqualShardEvenIfTheFirstSplitRelievesIt) {
+  ModelCluster cluster = Saturated(9);
+  cluster.nodes[2].cpu = cluster.nodes[3].cpu = {.of_quota = 0.4};
+
+  const std::vector<BalanceStep> first = cluster.Step();
+  cluster.nodes.clear();
+  std::map<std::string_view, int> causes = cluster.Settle();
+
+  ASSERT_EQ(first.size(), 1U);
+  EXPECT_GT(first[0].change->replicas.front(), NodeId(3));
+  EXPECT_EQ(causes["hot_shard"], 8);
+  EXPECT_EQ(causes["replicas"], 0);
+  ExpectEqualShardOnEachNode(cluster);
+}
+
+TEST(PlannerTest, ShardsStayEqualAsABusyClusterGrows) {
+  ModelCluster cluster = Saturated(4);
+  for (const std::uint64_t nodes : {4U, 5U, 9U, 12U, 31U}) {
+    SCOPED_TRACE(nodes);
+    for (auto& [id, node] : cluster.nodes) node = cluster.nodes[1];
+    cluster.Grow(nodes);
+    cluster.Settle();
+    ExpectEqualShardOnEachNode(cluster);
+  }
+}
+
+TEST(PlannerTest, NothingSplitsForLoadUnlessItHelps) {
+  const auto with_share = [](double ShardTraffic::* part, double share) {
+    return [=](ModelCluster& c) {
+      c.distort = [=](ShardCondition& s) { s.traffic.*part = share * s.traffic.commands; };
+    };
+  };
+  const std::map<std::string, std::function<void(ModelCluster&)>> obstacles = {
+      {"a short peak", [](ModelCluster& c) { c.nodes[1].busy_for = seconds(60); }},
+      {"nodes are joining", [](ModelCluster& c) { c.members_unchanged_for = seconds(59); }},
+      {"no commands", [](ModelCluster& c) { std::ranges::fill(c.load, 0); }},
+      {"one hash tag", [](ModelCluster& c) { c.load[77] = 100'000; }},
+      {"scripts on several slots", with_share(&ShardTraffic::spanning, 0.11)},
+      {"pipelines of scripts", with_share(&ShardTraffic::pipelined, 0.11)},
+      {"too few nodes for pipelines", with_share(&ShardTraffic::bundled, 1)},
+  };
+  for (const auto& [name, set_up] : obstacles) {
+    ModelCluster cluster = Saturated(5);
+    set_up(cluster);
+    EXPECT_TRUE(cluster.Step().empty()) << name;
+  }
+  EXPECT_TRUE(Saturated(3).Step().empty());
+  ModelCluster cluster = Saturated(5);
+  with_share(&ShardTraffic::spanning, 0.09)(cluster);
+  EXPECT_FALSE(cluster.Step().empty());
+}
+
+TEST(PlannerTest, TwoBusyHashTagsOfOneShardArePartedOnlyIfANodeIsIdle) {
+  ModelCluster cluster = Settled(4, 4);
+  cluster.options = {};
+  cluster.load[10] = cluster.load[20] = 500;
+  for (auto& [id, node] : cluster.nodes) node = {.cpu = {.of_quota = 1}, .busy_for = hours(1)};
+  EXPECT_EQ(cluster.Settle()["hot_shard"], 0);
+
+  const std::vector<double> load = cluster.Shares()["load"];
+  cluster.nodes[load[0] > 0 ? 2 : 1] = {};
+
+  EXPECT_EQ(cluster.Settle()["hot_shard"], 1);
+  EXPECT_EQ(std::ranges::max(cluster.Shares()["load"]), 500);
+}
+
+TEST(PlannerTest, BusyHashTagsInNeighboringSlotsEachGetAShard) {
+  ModelCluster cluster = Saturated(9);
+  std::ranges::fill(cluster.load, 0);
+  for (std::size_t tag = 0; tag < 9; ++tag) cluster.load[10 * tag] = 100;
+  cluster.options.split_load = 100;
+
+  cluster.Settle();
+
+  EXPECT_EQ(cluster.CountServing(), 9);
+  EXPECT_EQ(cluster.Shares()["load"], std::vector<double>(9, 100));
+}
+
+TEST(PlannerTest, AShardSplitsAtAQuarterOfTheSmallestDiskWithinBounds) {
+  for (const auto& [disk_gib, limit_gib] : {std::pair(0U, 8U), {16, 8}, {100, 25}, {1000, 64}}) {
+    SCOPED_TRACE(disk_gib);
+    ModelCluster cluster(4, 1);
+    cluster.options = {};
+    cluster.nodes[2].disk_bytes = std::uint64_t{disk_gib} << 30;
+    cluster.nodes[3].disk_bytes = std::uint64_t{disk_gib} << 31;
+    std::ranges::fill(cluster.bytes, (std::uint64_t{limit_gib} << 30) / kSlotCount);
+    EXPECT_TRUE(cluster.Step().empty());
+
+    ++cluster.bytes[0];
+    EXPECT_EQ(cluster.Settle()["large_shard"], 1);
+  }
 }
 
 // With more shards than its settings ask for, all of them cold for long enough.
@@ -505,7 +630,7 @@ TEST(PlannerTest, UnevenBytesAndLoadAreEvenedOutAndNoiseThenMovesLittle) {
     cluster.ExpectEven();
 
     cluster.distort = [&](ShardCondition& shard) {
-      shard.load += shard.load * (random() % 10) / 100;
+      shard.traffic.commands *= 1 + static_cast<double>(random() % 10) / 100;
     };
     std::size_t steps = 0;
     for (int round = 0; round < 50; ++round) {

@@ -2,8 +2,11 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cmath>
 #include <utility>
 
+#include "limit_finder.h"
+#include "load_rules.h"
 #include "seshat/v1/balance.pb.h"
 
 namespace seshat {
@@ -34,6 +37,94 @@ ShardFigures ReadFigures(const v1::ShardFigures& message) {
           .is_shrinking = message.is_shrinking()};
 }
 
+// Figures from a peer must not upset the arithmetic.
+double SaneFigure(double figure) {
+  return std::isfinite(figure) ? std::clamp(figure, 0.0, 1e12) : 0;
+}
+
+void WriteCpu(const CpuUse& cpu, v1::NodeCpu& message) {
+  message.set_of_quota(cpu.of_quota);
+  message.set_of_thread(cpu.of_thread);
+  message.set_thread(cpu.thread);
+}
+
+CpuUse ReadCpu(const v1::NodeCpu& message) {
+  return {.of_quota = std::min(1.0, SaneFigure(message.of_quota())),
+          .of_thread = std::min(1.0, SaneFigure(message.of_thread())),
+          .thread = message.thread()};
+}
+
+Slot ReadSlot(std::uint32_t number) {
+  return Slot(static_cast<Slot::Value>(number % kSlotCount));
+}
+
+void WriteLoad(const NodeLoad& load, v1::NodeLoad& message) {
+  WriteCpu(load.cpu, *message.mutable_cpu());
+  message.set_disk_bytes(load.disk_bytes);
+  for (const auto& [group, traffic] : load.traffic) {
+    v1::ShardRates& rates = *message.add_traffic();
+    rates.set_group_id(group.value());
+    rates.set_commands(traffic.commands);
+    rates.set_bundled(traffic.bundled);
+    rates.set_pipelined(traffic.pipelined);
+    rates.set_spanning(traffic.spanning);
+    for (const auto& [slot, rate] : traffic.by_slot) {
+      rates.add_slots(slot.value());
+      rates.add_slot_commands(rate);
+    }
+  }
+}
+
+NodeLoad ReadLoad(const v1::NodeLoad& message) {
+  NodeLoad load{.cpu = ReadCpu(message.cpu()), .disk_bytes = message.disk_bytes()};
+  for (const v1::ShardRates& rates : message.traffic()) {
+    ShardTraffic& traffic = load.traffic[GroupId(rates.group_id())];
+    traffic = {.commands = SaneFigure(rates.commands()),
+               .bundled = SaneFigure(rates.bundled()),
+               .pipelined = SaneFigure(rates.pipelined()),
+               .spanning = SaneFigure(rates.spanning())};
+    for (int i = 0; i < std::min(rates.slots_size(), rates.slot_commands_size()); ++i) {
+      traffic.by_slot[ReadSlot(rates.slots(i))] = SaneFigure(rates.slot_commands(i));
+    }
+  }
+  return load;
+}
+
+void WriteSummary(const LoadSummary& load, v1::LoadSummary& message) {
+  for (const auto& [node, cpu] : load.cpu) {
+    v1::NodeCpu& row = *message.add_nodes();
+    row.set_node_id(node.value());
+    WriteCpu(cpu, row);
+  }
+  const ClusterLimit& limit = load.limit;
+  message.set_kind(limit.kind);
+  message.set_summary(limit.summary);
+  message.set_advice(limit.advice);
+  message.set_more_nodes_help(limit.more_nodes_help);
+  message.set_cluster_mode_helps(limit.cluster_mode_helps);
+  if (limit.busy_slot) message.set_busy_slot(limit.busy_slot->value());
+  message.set_spanning_percent(limit.spanning_percent);
+}
+
+LoadSummary ReadSummary(const v1::LoadSummary& message) {
+  LoadSummary load{.limit = {.kind = message.kind(),
+                             .summary = message.summary(),
+                             .advice = message.advice(),
+                             .more_nodes_help = message.more_nodes_help(),
+                             .cluster_mode_helps = message.cluster_mode_helps(),
+                             .spanning_percent = message.spanning_percent()}};
+  if (message.has_busy_slot()) load.limit.busy_slot = ReadSlot(message.busy_slot());
+  for (const v1::NodeCpu& row : message.nodes()) load.cpu[NodeId(row.node_id())] = ReadCpu(row);
+  return load;
+}
+
+bool IsForAllNodes(const std::string& reason) {
+  return reason.starts_with(kForAllNodes);
+}
+
+constexpr Duration kAddUpInterval = std::chrono::seconds(1);
+// Between two moves of a spreading, a new shard may have to elect its leader.
+constexpr Duration kSpreadingPauseMax = std::chrono::seconds(30);
 constexpr std::size_t kStepsKept = 8;
 constexpr std::size_t kFiguresPerBriefing = 32;
 // A hand-over that has not happened by then has failed. Writes wait during each attempt, so the
@@ -55,6 +146,7 @@ std::string EncodeNodeReport(const NodeReport& report) {
   message.set_known_version(report.known_version);
   message.set_replicas(report.replicas);
   message.set_count_min(report.count_min);
+  if (report.load) WriteLoad(*report.load, *message.mutable_load());
   std::string bytes(1, kReportMark);
   message.AppendToString(&bytes);
   return bytes;
@@ -75,6 +167,7 @@ std::optional<NodeReport> DecodeNodeReport(std::string_view bytes) {
       .replicas = message.replicas(),
       .count_min = message.count_min()};
   for (const v1::ShardFigures& each : message.led()) report.led.push_back(ReadFigures(each));
+  if (message.has_load()) report.load = ReadLoad(message.load());
   return report;
 }
 
@@ -87,6 +180,7 @@ std::string EncodeBriefing(const Briefing& briefing) {
     WriteFigures({.group = group, .leader = to}, *message.add_hand_overs());
   }
   for (const std::string& step : briefing.steps) message.add_steps(step);
+  if (briefing.load) WriteSummary(*briefing.load, *message.mutable_load());
   return message.SerializeAsString();
 }
 
@@ -101,6 +195,7 @@ std::optional<Briefing> DecodeBriefing(const std::string& bytes) {
     briefing.hand_overs[GroupId(each.group_id())] = NodeId(each.leader());
   }
   briefing.steps.assign(message.steps().begin(), message.steps().end());
+  if (message.has_load()) briefing.load = ReadSummary(message.load());
   return briefing;
 }
 
@@ -116,16 +211,65 @@ void Survey::Observe(std::shared_ptr<const ClusterState> state, MonotonicTime no
     began_at_ = now;
   }
   now_ = now;
-  if (state == state_) return;
-  state_ = std::move(state);
-  ObserveChanges();
+  if (std::ranges::any_of(state->moves, IsForAllNodes, &SlotMove::reason)) spread_at_ = now;
+  if (state != state_) {
+    state_ = std::move(state);
+    ObserveChanges();
+  }
+  if (now - added_up_at_ >= kAddUpInterval) AddUpLoad();
+}
+
+void Survey::AddUpLoad() {
+  added_up_at_ = now_;
+  for (auto& [group, shard] : shards_) {
+    shard.traffic = {};
+    shard.forwarded = 0;
+  }
+  summary_ = {};
+  for (auto& [id, node] : nodes_) {
+    node.condition.commands_taken = 0;
+    if (!node.has_reported || now_ - node.heard_at >= kSilentAfter) continue;
+    summary_.cpu[id] = node.condition.cpu;
+    for (const auto& [group, traffic] : node.traffic) {
+      const auto shard = shards_.find(group);
+      if (shard == shards_.end()) continue;
+      node.condition.commands_taken += traffic.commands;
+      shard->second.traffic.Add(traffic);
+      if (shard->second.figures.leader != id) shard->second.forwarded += traffic.commands;
+    }
+  }
+  for (auto& [group, shard] : shards_) {
+    ShardTraffic& traffic = shard.traffic;
+    KeepBusiestSlots(traffic);
+    // Below this level there are no bundles.
+    if (state_->feature_level < kFeatureLevelKeptReplies) {
+      traffic.pipelined += std::exchange(traffic.bundled, 0);
+    }
+    shard.figures.load = static_cast<std::uint64_t>(std::llround(traffic.commands));
+    if (options_.split_load == 0 || shard.figures.load <= options_.split_load) shard.cool_at = now_;
+    if (!IsCold(shard)) shard.warm_at = now_;
+  }
+  if (IsComplete()) summary_.limit = FindLimit(*state_, Condition(), options_);
+}
+
+// A few expensive commands can keep a small node busy.
+bool Survey::IsCold(const ShardRecord& shard) const {
+  if (shard.figures.load > ColdLoadMax(options_)) return false;
+  return shard.figures.load == 0 || std::ranges::none_of(shard.placement.replicas, [&](NodeId id) {
+           const auto node = nodes_.find(id);
+           return node != nodes_.end() && node->second.condition.cpu.Highest() >= kColdCpu;
+         });
 }
 
 void Survey::ObserveChanges() {
-  std::erase_if(nodes_, [&](const auto& node) { return !state_->FindMember(node.first); });
+  if (std::erase_if(nodes_, [&](const auto& node) { return !state_->FindMember(node.first); })) {
+    members_changed_at_ = now_;
+  }
   std::erase_if(shards_, [&](const auto& shard) { return !state_->FindShard(shard.first); });
   for (const ClusterMember& member : state_->members) {
-    if (!nodes_.contains(member.id)) nodes_[member.id].heard_at = now_;
+    if (nodes_.contains(member.id)) continue;
+    NodeRecord& node = nodes_[member.id];
+    node.heard_at = node.calm_at = members_changed_at_ = now_;
   }
   for (const ShardPlacement& placement : state_->shards) {
     const auto [at, is_new] = shards_.try_emplace(placement.group);
@@ -159,10 +303,19 @@ Briefing Survey::OnReport(NodeId from, const NodeReport& report) {
   node.present_since = std::max(node.present_since, now_ - report.uptime);
   node.has_reported = true;
   node.heard_at = now_;
-  node.condition = {
-      .is_full = report.is_full, .replicas = report.replicas, .count_min = report.count_min};
+  node.condition.is_full = report.is_full;
+  node.condition.replicas = report.replicas;
+  node.condition.count_min = report.count_min;
+  node.condition.log_sync = report.log_sync;
 
   Briefing briefing{.term = term_};
+  if (report.load) {
+    node.condition.cpu = report.load->cpu;
+    node.condition.disk_bytes = report.load->disk_bytes;
+    node.traffic = report.load->traffic;
+    briefing.load = summary_;
+  }
+  if (node.condition.cpu.Highest() < kBusyCpu) node.calm_at = now_;
   for (const ShardFigures& figures : report.led) {
     if (figures.leader == from) Take(figures, briefing);
   }
@@ -197,10 +350,10 @@ void Survey::Take(const ShardFigures& figures, Briefing& briefing) {
     shard.led_since = now_;
     shard.version = ++version_;
   }
+  const std::uint64_t load = shard.figures.load;
   shard.figures = figures;
+  shard.figures.load = load;
   shard.heard_at = now_;
-  if (figures.load <= options_.split_load) shard.cool_at = now_;
-  if (figures.load > ColdLoadMax(options_)) shard.warm_at = now_;
   if (shard.successor != kNoNode && !std::exchange(shard.is_leader_told, true)) {
     briefing.hand_overs[figures.group] = shard.successor;
   }
@@ -210,6 +363,7 @@ void Survey::OnStep(const BalanceStep& step) {
   if (steps_.size() >= kStepsKept) steps_.erase(steps_.begin());
   steps_.push_back(step.text);
   ++version_;
+  if (step.change && IsForAllNodes(step.change->reason)) spread_at_ = now_;
   if (step.change) return;
   ShardRecord& shard = shards_.at(step.shard);
   shard.successor = step.leader;
@@ -223,10 +377,13 @@ bool Survey::IsComplete() const {
 }
 
 ClusterCondition Survey::Condition() const {
-  ClusterCondition condition;
+  ClusterCondition condition{.members_unchanged_for = now_ - members_changed_at_,
+                             .is_spreading = spread_at_ && now_ - *spread_at_ < kSpreadingPauseMax};
   for (const auto& [id, node] : nodes_) {
-    condition.nodes.emplace_back(node.condition).silence =
+    NodeCondition& row = condition.nodes.emplace_back(node.condition);
+    row.silence =
         std::max(now_ - node.heard_at, node.has_reported ? Duration::zero() : kSilentAfter);
+    row.busy_for = node.heard_at - node.calm_at;
   }
   for (const auto& [group, shard] : shards_) condition.shards.push_back(ConditionOf(shard));
   return condition;
@@ -239,7 +396,8 @@ ShardCondition Survey::ConditionOf(const ShardRecord& shard) const {
       .leader = now_ - shard.heard_at < kSilentAfter ? figures.leader : kNoNode,
       .silence = now_ - shard.heard_at,
       .bytes = figures.bytes,
-      .load = figures.load,
+      .traffic = shard.traffic,
+      .forwarded = shard.forwarded,
       .is_shrinking = figures.is_shrinking || !are_figures_fresh,
       .is_hot = shard.heard_at - shard.cool_at > options_.rest,
       .cold_for = shard.heard_at - shard.warm_at,

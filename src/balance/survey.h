@@ -15,6 +15,7 @@
 
 #include "planner.h"
 #include "seshat/balance/balance_options.h"
+#include "seshat/balance/balancer.h"
 #include "seshat/balance/shard_figures.h"
 #include "seshat/base/time.h"
 #include "seshat/cluster/cluster_state.h"
@@ -24,10 +25,19 @@ namespace seshat {
 // A report begins with it. No protobuf message does, so no forwarded request does.
 inline constexpr char kReportMark = 7;
 
+// Means over about ten seconds.
+struct NodeLoad {
+  CpuUse cpu = {};
+  std::uint64_t disk_bytes = 0;
+  TrafficByShard traffic = {};  // a second, from the node's own clients
+
+  bool operator==(const NodeLoad&) const = default;
+};
+
 struct NodeReport {
   std::vector<ShardFigures> led = {};
   Duration uptime{0};
-  Duration log_sync{0};  // for planners of releases without fitness reports
+  Duration log_sync{0};
   bool is_full = false;
   // Of the last briefing that it got.
   Term known_term = {};
@@ -35,6 +45,7 @@ struct NodeReport {
   // Of its BalanceOptions; 0 from a release that does not report it.
   std::uint64_t replicas = 0;
   std::uint64_t count_min = 0;
+  std::optional<NodeLoad> load = {};  // about once a second
 
   bool operator==(const NodeReport&) const = default;
 };
@@ -46,6 +57,7 @@ struct Briefing {
   std::vector<ShardFigures> shards = {};
   std::map<GroupId, NodeId> hand_overs = {};  // what the node shall let others lead
   std::vector<std::string> steps = {};        // ShardOverview::steps; empty: no news
+  std::optional<LoadSummary> load = {};       // if the report had its load
 
   bool operator==(const Briefing&) const = default;
 };
@@ -63,6 +75,7 @@ class Survey {
   Survey(const BalanceOptions& options, Term term, std::vector<std::string> steps);
 
   Term term() const { return term_; }
+  void set_options(const BalanceOptions& options) { options_ = options; }
 
   // Call it before the others, and several times a second.
   void Observe(std::shared_ptr<const ClusterState> state, MonotonicTime now);
@@ -81,14 +94,18 @@ class Survey {
     bool has_reported = false;
     MonotonicTime heard_at;
     MonotonicTime present_since;  // without a restart or a silence
-    std::size_t next_shard = 0;   // whose figures it is told next
+    MonotonicTime calm_at;        // when it was last not busy
+    TrafficByShard traffic;
+    std::size_t next_shard = 0;  // whose figures it is told next
   };
   struct ShardRecord {
     ShardFigures figures;
     std::uint64_t version = 0;  // at which its leader became known
     MonotonicTime heard_at;
     MonotonicTime cool_at;  // when its load was last below the limit
-    MonotonicTime warm_at;  // when its load was last above ColdLoadMax
+    MonotonicTime warm_at;  // when it was last not cold
+    ShardTraffic traffic;
+    double forwarded = 0;
     ShardPlacement placement;
     bool is_moving = false;
     MonotonicTime changed_at;
@@ -101,14 +118,20 @@ class Survey {
   };
 
   void ObserveChanges();
+  void AddUpLoad();
+  bool IsCold(const ShardRecord& shard) const;
   void Take(const ShardFigures& figures, Briefing& briefing);
   ShardCondition ConditionOf(const ShardRecord& shard) const;
 
-  const BalanceOptions options_;
+  BalanceOptions options_;
   const Term term_;
   std::shared_ptr<const ClusterState> state_;
   MonotonicTime now_;
   MonotonicTime began_at_;
+  MonotonicTime added_up_at_;
+  MonotonicTime members_changed_at_;
+  std::optional<MonotonicTime> spread_at_;  // when slots last moved kForAllNodes
+  LoadSummary summary_;
   std::uint64_t version_ = 1;
   std::map<NodeId, NodeRecord> nodes_;     // the members of state_
   std::map<GroupId, ShardRecord> shards_;  // the shards of state_

@@ -7,6 +7,8 @@
 #include <memory>
 #include <vector>
 
+#include "load_rules.h"
+
 namespace seshat {
 namespace {
 
@@ -46,25 +48,64 @@ class SurveyTest : public testing::Test {
     reports_[2].led = {{.group = GroupId(2), .leader = NodeId(2), .term = Term(2)}};
     Pass(1);
   }
+  void SetLoad(std::uint64_t node, double commands, double cpu = 0) {
+    reports_[node].load = {.cpu = {.of_quota = cpu}, .traffic = {{GroupId(2), {commands}}}};
+  }
   ShardCondition Second() const { return survey_.Condition().shards[1]; }
 
   ClusterState state_;
   MonotonicTime now_{hours(2)};
-  Survey survey_{{.rest = seconds(20)}, Term(5), {}};
+  Survey survey_{{.split_load = 100'000, .rest = seconds(20)}, Term(5), {}};
   std::map<std::uint64_t, NodeReport> reports_;
   std::map<std::uint64_t, Briefing> told_;
 };
 
 TEST_F(SurveyTest, AShardIsColdSinceItsLastLoadOrChange) {
-  reports_[1].led[1].load = ColdLoadMax({}) + 1;
+  SetLoad(1, static_cast<double>(ColdLoadMax({}) + 1));
   Pass(1);
-  reports_[1].led[1].load = ColdLoadMax({});
-  Pass(30);
+  SetLoad(1, static_cast<double>(ColdLoadMax({})));
+  Pass(31);
   EXPECT_EQ(Second().cold_for, seconds(30));
 
   state_.shards[1].slots = SlotSet::All();
   Pass(3);
   EXPECT_EQ(Second().cold_for, seconds(2));
+}
+
+TEST_F(SurveyTest, AShardWithFewCommandsOnABusyNodeIsNotCold) {
+  SetLoad(3, 5, kColdCpu);
+  Pass(30);
+  EXPECT_EQ(Second().cold_for, seconds(0));
+
+  SetLoad(3, 0, kColdCpu);
+  Pass(11);
+  EXPECT_EQ(Second().cold_for, seconds(10));
+}
+
+TEST_F(SurveyTest, AddsUpTheCommandsOfAllNodesThatReportAndTellsThem) {
+  SetLoad(1, 100, 0.9);
+  SetLoad(2, 30);
+  SetLoad(3, 5);
+  Pass(10);
+  EXPECT_EQ(Second().traffic.commands, 135);
+  EXPECT_EQ(Second().forwarded, 35);
+  EXPECT_EQ(survey_.Condition().nodes[0].busy_for, seconds(10));
+  EXPECT_EQ(told_[3].load.value().cpu.at(NodeId(1)).of_quota, 0.9);
+
+  reports_.erase(2);
+  Pass(4);
+  EXPECT_EQ(Second().traffic.commands, 105);
+}
+
+TEST_F(SurveyTest, ContinuesASpreadingThatItFindsUnderWay) {
+  state_.moves.push_back(
+      {.from = GroupId(2), .to = GroupId(3), .slots = {}, .reason = std::string(kForAllNodes)});
+  Pass(100);
+  state_.moves.clear();
+  Pass(10);
+  EXPECT_TRUE(survey_.Condition().is_spreading);
+  Pass(30);
+  EXPECT_FALSE(survey_.Condition().is_spreading);
 }
 
 TEST_F(SurveyTest, TellsANewLeaderAtOnceAndIgnoresADeposedOne) {
@@ -122,8 +163,8 @@ TEST_F(SurveyTest, HoldsAShardFromTheEndOfAMoveByHand) {
 }
 
 TEST_F(SurveyTest, ALoadMustLastToBeHot) {
-  reports_[1].led[1].load = 1'000'000;
-  Pass(20);
+  SetLoad(1, 1'000'000);
+  Pass(21);
   EXPECT_FALSE(Second().is_hot);
   Pass(1);
   EXPECT_TRUE(Second().is_hot);
@@ -144,8 +185,11 @@ TEST_F(SurveyTest, ItsOwnPauseIsNotTheSilenceOfOthers) {
 
 TEST(ReportsTest, ComeBackFromTheirBytesAndOtherBytesAreRefused) {
   const ShardFigures figures{GroupId(2), NodeId(3), Term(4), 5, 6, 7, 8, true};
-  const NodeReport report{{figures}, seconds(1), seconds(2), true, Term(3), 4, 5};
-  const Briefing briefing{Term(1), 2, {figures}, {{GroupId(2), NodeId(1)}}, {"step"}};
+  const CpuUse cpu{0.5, 0.25, "raft-1"};
+  const NodeLoad load{cpu, 9, {{GroupId(2), {4, 3, 2, 1, {{Slot(7), 2}}}}}};
+  const LoadSummary summary{{{NodeId(3), cpu}}, {"key", "a", "b", true, true, Slot(0), 8}};
+  const NodeReport report{{figures}, seconds(1), seconds(2), true, Term(3), 4, 5, 6, load};
+  const Briefing briefing{Term(1), 2, {figures}, {{GroupId(2), NodeId(1)}}, {"step"}, summary};
 
   EXPECT_EQ(DecodeNodeReport(EncodeNodeReport(report)), report);
   EXPECT_EQ(DecodeBriefing(EncodeBriefing(briefing)), briefing);

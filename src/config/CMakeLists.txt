@@ -2,7 +2,7 @@ seshat_layer(config
   SOURCES
     component_options.cc config_checks.cc config_rewrite.cc config_sources.cc config_values.cc
     node_config.cc otel_variables.cc redis_conf.cc redis_import.cc redis_parameters.cc
-    secret_files.cc
+    secret_files.cc shard_settings.cc
   PUBLIC
     seshat::balance seshat::clients seshat::telemetry
   PRIVATE

@@ -15,6 +15,7 @@
 #include "seshat/base/hmac.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/config/redis_table_check.h"
+#include "seshat/config/shard_settings.h"
 #include "seshat/service/parameter_check.h"
 
 namespace seshat {
@@ -92,8 +93,8 @@ Status CheckRedisTable(const NodeConfig& config) {
   return std::unexpected(std::move(checked).error().WithContext(config.file + ": [redis]"));
 }
 
-BalanceOptions BalanceOptionsOf(const NodeConfig& config) {
-  const ShardSettings& shards = config.shards;
+BalanceOptions BalanceOptionsOf(const NodeConfig& config, const ClusterSettings& cluster) {
+  const ShardSettings shards = ShardSettingsInUse(config.shards, cluster);
   return {.replicas = shards.replicas,
           .count_min = shards.count_min,
           .is_on = shards.balance,

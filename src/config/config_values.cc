@@ -139,6 +139,11 @@ Result<std::uint64_t> ParseClearBytes(std::string_view text, std::uint64_t min) 
   return ParseBytes(text, min);
 }
 
+Result<std::uint64_t> ParseSplitBytes(std::string_view text) {
+  if (ParseBytes(text, 0, 0)) return 0;
+  return ParseBytes(text, kMiB);
+}
+
 // For a duration that loses data if "7" was meant as days, or "6m" as months.
 Result<std::uint64_t> ParseClearSeconds(std::string_view text, std::uint64_t min,
                                         std::uint64_t max) {

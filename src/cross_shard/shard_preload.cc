@@ -120,7 +120,6 @@ class Preloader {
   }
 
   Future<Reply> SendRows(PreloadRows& rows) {
-    const ServiceOptions& options = calls_.env().options;
     PreloadWriter writer(id_, chunk_bytes_, /*continues=*/!sent_up_to_.empty());
     std::deque<Replies> in_flight;
     while (!writer.is_done()) {
@@ -137,10 +136,10 @@ class Preloader {
         SESHAT_CO_TRY(co_await Await(std::move(in_flight.front())));
         in_flight.pop_front();
       }
-      if (options.move_bytes_per_second_max == 0) continue;
+      const std::uint64_t rate = calls_.env().parameters.MoveBytesPerSecondMax();
+      if (rate == 0) continue;
       co_await calls_.SleepUntil(
-          begun_at + std::chrono::microseconds(std::exchange(bytes_read_, 0) * 1'000'000 /
-                                               options.move_bytes_per_second_max));
+          begun_at + std::chrono::microseconds(std::exchange(bytes_read_, 0) * 1'000'000 / rate));
     }
     co_return Reply::Ok();
   }

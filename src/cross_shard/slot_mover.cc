@@ -243,7 +243,7 @@ class SlotMover {
       }
       // Changed rows are not throttled, because they have to overtake the clients.
       const bool is_throttled = copy_->IsSweeping();
-      const std::uint64_t rate = is_throttled ? calls_.env().options.move_bytes_per_second_max : 0;
+      const std::uint64_t rate = is_throttled ? calls_.env().parameters.MoveBytesPerSecondMax() : 0;
       const MonotonicTime begun_at = calls_.Now();
       v1::ShardStep chunk = StepOf(transaction_->id());
       const Result<std::size_t> bytes = Fill(chunk);

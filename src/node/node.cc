@@ -27,6 +27,7 @@
 #include "seshat/base/size_limits.h"
 #include "seshat/base/try.h"
 #include "seshat/base/unique_function.h"
+#include "seshat/clients/cpu_meter.h"
 #include "seshat/clients/memory_limit.h"
 #include "seshat/config/component_options.h"
 #include "seshat/config/config_rewrite.h"
@@ -141,6 +142,7 @@ class RunningNode final : public Node {
   void ServeAdminPort();
   void ServeInquiries();
   void DoHousekeeping();
+  BalanceOptions Balancing() const { return BalanceOptionsOf(config_, service_->SharedSettings()); }
   // Null: plain text.
   std::shared_ptr<const TlsContext> Tls() const {
     return certificates_ ? certificates_->context() : nullptr;
@@ -240,7 +242,7 @@ Status RunningNode::Open() {
   if (Status set = service_->SetParameters(config_.redis_parameters); !set) {
     return std::unexpected(std::move(set).error().WithContext(config_.file + ": [redis]"));
   }
-  WatchOverriddenConfig(cluster_, *service_);
+  WatchOverriddenConfig(cluster_, *service_, config_.shards);
   SESHAT_TRY(StartListeners());
   ServeInquiries();
   steward_->Start();
@@ -474,7 +476,10 @@ void RunningNode::StartBalancer() {
   ports.log = [](GroupId shard, std::string_view step) {
     Log(LogLevel::kInfo, "balancer", LogText::Shareable(step), {}, {.group = shard});
   };
-  balancer_ = Balancer::Start(config_.node_id, BalanceOptionsOf(config_), std::move(ports));
+  ports.disk_bytes = [this] { return engine_->MeasureDisk().value_or(DiskSpace()).total_bytes; };
+  ports.cpu = [this, meter = CpuMeter()]() mutable { return meter.Read(clock_.Now()); };
+  ports.options = [this] { return Balancing(); };
+  balancer_ = Balancer::Start(config_.node_id, Balancing(), std::move(ports));
 }
 
 void RunningNode::StartStorageMaintenance() {
@@ -565,6 +570,7 @@ Status RunningNode::StartListeners() {
                       .disk = &disk_,
                       .balancer = balancer_.get(),
                       .fitness = &groups_->fitness(),
+                      .replicas = [this] { return Balancing().replicas; },
                       .is_expiry_held = is_expiry_held,
                       .is_out_of_memory = is_out_of_memory,
                       .archive_status = archive_status});
@@ -578,7 +584,7 @@ Status RunningNode::StartListeners() {
           .is_connected = [this](NodeId peer) { return transport_->Connected(peer); },
           .propose = std::bind_front(&ShardHost::ProposeSystemCommand, service_.get()),
           .balancer = balancer_.get(),
-          .replicas = config_.shards.replicas,
+          .replicas = [this] { return Balancing().replicas; },
           .change_setting = std::bind_front(RequestSettingChange, std::ref(*service_))});
   return StartOperatorListeners();
 }
@@ -639,7 +645,8 @@ void RunningNode::ServeAdminPort() {
 }
 
 void RunningNode::ServeInquiries() {
-  inquiry_->AddHandler(std::bind_front(AnswerSettingsQuestion, std::cref(*service_)));
+  inquiry_->AddHandler(
+      std::bind_front(AnswerSettingsQuestion, std::cref(*service_), config_.shards));
   inquiry_->AddHandler(DiagnosticsHandler(config_, *health_, metrics_, *service_));
   inquiry_->AddHandler([this](const v1::InquiryRequest& request, v1::InquiryAnswer& answer) {
     if (!request.has_credentials()) return;
@@ -659,7 +666,7 @@ Status RunningNode::Reload(const NodeConfig& config) {
   if (Status set = service_->SetParameters(config.redis_parameters, config.log_level); !set) {
     return std::unexpected(std::move(set).error().WithContext(config.file + ": [redis]"));
   }
-  WarnOfOverriddenConfig(*service_);
+  WarnOfOverriddenConfig(*service_, config_.shards);
   return reloaded;
 }
 

@@ -94,6 +94,22 @@ std::vector<std::string> CutLinks(const FitnessReports& reports) {
   return problems;
 }
 
+void AddLoad(const LoadSummary& load, v1::StatusReport& report) {
+  for (v1::MemberReport& member : *report.mutable_nodes()) {
+    const auto cpu = load.cpu.find(NodeId(member.node_id()));
+    if (cpu == load.cpu.end()) continue;
+    member.set_cpu_percent(static_cast<std::uint64_t>(100 * std::min(1.0, cpu->second.Highest())));
+  }
+  v1::LimitReport& limit = *report.mutable_limit();
+  limit.set_kind(load.limit.kind);
+  limit.set_summary(load.limit.summary);
+  limit.set_advice(load.limit.advice);
+  limit.set_more_nodes_help(load.limit.more_nodes_help);
+  limit.set_cluster_mode_helps(load.limit.cluster_mode_helps);
+  limit.set_busy_slot(load.limit.busy_slot.value_or(Slot()).value());
+  limit.set_spanning_percent(load.limit.spanning_percent);
+}
+
 }  // namespace
 
 v1::GroupReport ReportOf(const GroupStatus& status) {
@@ -208,7 +224,7 @@ void NodeHealth::ExportVoters(MetricRegistry& metrics) {
   }
   const ZoneMap zones(*state);
   const v1::FaultTolerance tolerance =
-      FaultToleranceOf(sets, zones, state->ReplicasOfAShard(config_.shards.replicas));
+      FaultToleranceOf(sets, zones, state->ReplicasOfAShard(ports_.replicas()));
   metrics.GetGauge("cluster_zones", "Zones that have a member.", {})
       .Set(static_cast<double>(zones.CountZones()));
   const std::string help = "Further nodes, or zones, whose loss leaves every group a majority.";
@@ -321,8 +337,8 @@ v1::StatusReport NodeHealth::GetStatus() const {
   }
   report.set_expiry_held(ports_.is_expiry_held());
   AddShards(*state, report);
-  *report.mutable_fault_tolerance() = FaultToleranceOf(
-      VoterSets(*state), ZoneMap(*state), state->ReplicasOfAShard(config_.shards.replicas));
+  *report.mutable_fault_tolerance() = FaultToleranceOf(VoterSets(*state), ZoneMap(*state),
+                                                       state->ReplicasOfAShard(ports_.replicas()));
   for (const std::string& problem : ProblemsOfOtherShards()) report.add_problems(problem);
   for (const std::string& obstacle : ports_.obstacles()) report.add_problems(obstacle);
   for (const std::string& link : CutLinks(ports_.fitness->Reports())) report.add_problems(link);
@@ -342,6 +358,8 @@ v1::StatusReport NodeHealth::GetStatus() const {
 void NodeHealth::AddShards(const ClusterState& state, v1::StatusReport& report) const {
   ShardOverview overview = ports_.balancer->Overview();
   for (const std::string& step : overview.steps) report.add_balancer_steps(step);
+  if (config_.redis_mode == RedisMode::kCluster) overview.load.limit.cluster_mode_helps = false;
+  AddLoad(overview.load, report);
   for (const ShardPlacement& shard : state.shards) {
     const ShardFigures& figures = overview.shards[shard.group];
     const std::shared_ptr<GroupDriver> driver = ports_.groups->Find(shard.group);

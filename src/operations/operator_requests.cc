@@ -33,7 +33,8 @@ std::unexpected<Error> BadRequest(fmt::format_string<Arguments...> format, Argum
 }
 
 Result<std::vector<NodeId>> EmptiestNodes(const ClusterState& state, std::size_t replicas,
-                                          const std::function<bool(NodeId)>& is_reachable) {
+                                          const std::function<bool(NodeId)>& is_reachable,
+                                          std::map<NodeId, CpuUse> cpu) {
   std::vector<NodeId> nodes = state.DesiredVoters();
   const std::size_t needed = std::min(replicas, nodes.size());
   std::erase_if(nodes, std::not_fn(is_reachable));
@@ -48,7 +49,7 @@ Result<std::vector<NodeId>> EmptiestNodes(const ClusterState& state, std::size_t
   std::vector<NodeId> chosen;
   while (chosen.size() < needed) {
     chosen.push_back(std::ranges::min(nodes, {}, [&](NodeId node) {
-      return std::tuple(zones.CountPeers(node, chosen), counts[node], node);
+      return std::tuple(zones.CountPeers(node, chosen), counts[node], cpu[node].Rank(), node);
     }));
     std::erase(nodes, chosen.back());
   }
@@ -163,7 +164,8 @@ Status CheckMajority(const ShardPlacement& shard, const std::function<bool(NodeI
 
 Result<ShardChange> ResolveShardRequest(const ShardRequest& request, const ClusterState& state,
                                         std::size_t replicas,
-                                        const std::function<bool(NodeId)>& is_reachable) {
+                                        const std::function<bool(NodeId)>& is_reachable,
+                                        const std::map<NodeId, CpuUse>& cpu) {
   const ShardPlacement* const shard = state.FindShard(request.shard);
   if (shard == nullptr) return BadRequest("there is no shard {}", request.shard.value());
   if (request.kind != ShardRequest::Kind::kMoveReplica) {
@@ -189,7 +191,7 @@ Result<ShardChange> ResolveShardRequest(const ShardRequest& request, const Clust
   } else {
     change.slots = shard->slots.Highest(shard->slots.Count() / 2);
     SESHAT_TRY_ASSIGN(change.replicas,
-                      EmptiestNodes(state, state.ReplicasOfAShard(replicas), is_reachable));
+                      EmptiestNodes(state, state.ReplicasOfAShard(replicas), is_reachable, cpu));
   }
   if (!request.slots.empty()) {
     SESHAT_TRY_ASSIGN(change.slots, ParseSlots(request.slots));
@@ -359,8 +361,9 @@ std::string OperatorRequests::RemovalRefusal(NodeId node, const ClusterState& st
 MemberAnswer OperatorRequests::ChangeShard(const ShardRequest& request) {
   if (!CatchUp()) return {ControlOutcome::kFailed, "the system group does not answer"};
   const Result<ShardChange> change = ResolveShardRequest(
-      request, *ports_.cluster->Get(), ports_.replicas,
-      [this](NodeId node) { return node == self_ || ports_.is_connected(node); });
+      request, *ports_.cluster->Get(), ports_.replicas(),
+      [this](NodeId node) { return node == self_ || ports_.is_connected(node); },
+      ports_.balancer->Overview().load.cpu);
   if (!change) return {ControlOutcome::kRefused, change.error().message()};
   const std::uint64_t version = ports_.cluster->Get()->shard_map_version;
   MemberAnswer answer = DecideVisibly(*change);

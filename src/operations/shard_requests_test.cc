@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
+#include <map>
 #include <set>
 #include <string>
 #include <string_view>
@@ -30,7 +31,7 @@ struct ShardRequestsTest : ::testing::Test {
   // The shard's new nodes as digits, or the refusal.
   std::string Resolve(const ShardRequest& request) const {
     const Result<ShardChange> change = ResolveShardRequest(
-        request, state, 3, [this](NodeId node) { return !down.contains(node.value()); });
+        request, state, 3, [this](NodeId node) { return !down.contains(node.value()); }, cpu);
     if (!change) return change.error().message();
     std::string digits;
     for (const NodeId node : change->replicas) digits += std::to_string(node.value());
@@ -45,6 +46,7 @@ struct ShardRequestsTest : ::testing::Test {
 
   ClusterState state;
   std::set<std::uint64_t> down;
+  std::map<NodeId, CpuUse> cpu;
 };
 
 TEST_F(ShardRequestsTest, ASplitTakesTheEmptiestNodeOfEachZone) {
@@ -56,6 +58,8 @@ TEST_F(ShardRequestsTest, ASplitTakesTheEmptiestNodeOfEachZone) {
   state.shards.pop_back();
   down = {};
   EXPECT_EQ(Resolve({.shard = kFirstDataGroup}), "135");
+  cpu = {{NodeId(1), {.of_quota = 0.8}}, {NodeId(3), {.of_thread = 0.3}}};
+  EXPECT_EQ(Resolve({.shard = kFirstDataGroup}), "245");
 }
 
 TEST_F(ShardRequestsTest, AReplicaMovesWithinItsZoneButNotIntoThatOfAnother) {

@@ -1,7 +1,8 @@
 seshat_layer(service
   SOURCES
     connection/admission.cc connection/async_stage.cc connection/blocked_command.cc
-    connection/client_connection.cc connection/connection_audit.cc connection/dispatcher.cc
+    connection/client_connection.cc connection/command_sampling.cc
+    connection/connection_audit.cc connection/dispatcher.cc
     connection/login_gate.cc connection/multi_state.cc connection/preparation.cc
     connection/queued_transaction.cc connection/redirection.cc connection/reply_writer.cc
     connection/served_reply_stage.cc connection/session.cc credential_sync.cc
@@ -17,7 +18,8 @@ seshat_layer(service
   PRIVATE
     seshat::cross_shard fmt::fmt
   TESTS
-    access_test.cc connection/connection_audit_test.cc connection/connection_pipeline_test.cc
+    access_test.cc connection/command_sampling_test.cc connection/connection_audit_test.cc
+    connection/connection_pipeline_test.cc
     connection/mixed_pipelines_test.cc connection/option_words_test.cc
     connection/reply_delivery_test.cc connection/transactions_test.cc driver_integration_test.cc
     handlers/cluster_report_test.cc handlers/config_report_test.cc handlers/leader_commands_test.cc

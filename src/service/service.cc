@@ -253,17 +253,26 @@ void Service::ChangeClusterSetting(const std::string& name, const std::optional<
                                    UniqueFunction<void(Status)> done) {
   const Result<SettingsChange> change = PlanSettingsChange(name, value);
   if (!change) return done(std::unexpected(change.error()));
+  ChangeClusterSettings(*change, std::move(done));
+}
+
+void Service::ChangeClusterSettings(SettingsChange change, UniqueFunction<void(Status)> done) {
   const ServicePorts& ports = node_->env.ports;
   const ShardCalls calls(
       node_->routing,
       LaneOf(ports.peers != nullptr ? *ports.peers : *ports.background, node_->env));
-  calls.lane().Push([node = node_, calls, planned = *change, done = std::move(done)]() mutable {
-    ShareSettings(node, calls, planned).Then(std::move(done));
-  });
+  calls.lane().Push(
+      [node = node_, calls, planned = std::move(change), done = std::move(done)]() mutable {
+        ShareSettings(node, calls, planned).Then(std::move(done));
+      });
 }
 
 std::vector<ParameterState> Service::DescribeParameters() const {
   return node_->env.parameters.Describe();
+}
+
+ClusterSettings Service::SharedSettings() const {
+  return node_->env.parameters.Shared();
 }
 
 ServiceDiagnostics Service::Diagnose() const {
@@ -377,6 +386,10 @@ RequestTotals Service::CountRequests() const {
     for (std::size_t i = 0; i < kDurationBuckets; ++i) kind.by_duration[i] += stats.by_duration[i];
   }
   return totals;
+}
+
+TrafficByShard Service::TakeTraffic() {
+  return node_->clients.load.Take();
 }
 
 v1::TrafficReport Service::ReportTraffic() const {

@@ -1,9 +1,13 @@
 #include "seshat/clients/memory_limit.h"
 
+#include <chrono>
+#include <format>
 #include <fstream>
 #include <string>
 
 #include <gtest/gtest.h>
+
+#include "seshat/clients/cpu_meter.h"
 
 namespace seshat {
 namespace {
@@ -92,6 +96,32 @@ TEST_F(MemoryLimitTest, ACpuQuotaIsRoundedUp) {
   EXPECT_EQ(CpuLimit(root_), all == 1 ? 1U : 2U);
   Write("sys/fs/cgroup/a/cpu.max", "100000 100000\n");
   EXPECT_EQ(CpuLimit(root_), 1U);
+}
+
+TEST_F(MemoryLimitTest, CpuUseIsOfTheCurrentQuotaAndOfTheBusiestSerialThread) {
+  CpuMeter meter(root_);
+  MonotonicTime now;
+  int ticks = 0;
+  // In ten seconds, the process uses half a core.
+  const auto read = [&] {
+    const auto write = [&](const std::string& task, const char* name, int used) {
+      Write("proc/self/" + task + "stat",
+            std::format("1 ({}) S 0 0 0 0 0 0 0 0 0 0 {} {} 7 7", name, used, used));
+    };
+    ticks += 50;
+    write("", "a) b", 5 * ticks);
+    write("task/1/", "rocksdb:low", 3 * ticks);
+    write("task/2/", "apply-1", 2 * ticks);
+    now = now + std::chrono::seconds(10);
+    return meter.Read(now);
+  };
+  Write("proc/self/cgroup", "0::/\n");
+  Write("sys/fs/cgroup/cpu.max", "100000 100000\n");
+  read();
+  EXPECT_EQ(read().of_quota, 0.5);
+
+  Write("sys/fs/cgroup/cpu.max", "50000 100000\n");
+  EXPECT_EQ(read(), (CpuUse{1, 0.2, "apply-1"}));
 }
 
 }  // namespace

@@ -2,6 +2,8 @@
 
 #include <functional>
 
+#include "seshat/base/integer_text.h"
+
 namespace seshat {
 namespace {
 
@@ -29,7 +31,10 @@ void PassOnNewest(const std::atomic<Value>& newest, const std::function<void(Val
 
 ParameterLayers::ParameterLayers(RuntimeSettings& settings, const ServiceOptions& options,
                                  const ServicePorts& ports)
-    : settings_(settings), ports_(ports), log_level_(options.log_level) {
+    : settings_(settings),
+      ports_(ports),
+      configured_move_rate_(options.move_bytes_per_second_max),
+      log_level_(options.log_level) {
   settings_.redirects = options.redis_mode == RedisMode::kCluster ? 1 : 0;
   defaults_ = LoadParameters(settings_);
   defaults_[kLogLevelParameter] = "notice";
@@ -114,6 +119,19 @@ ParameterValues ParameterLayers::WithoutEffect() const {
   values.insert(config_.begin(), config_.end());
   std::erase_if(values, [this](const auto& value) { return defaults_.contains(value.first); });
   return values;
+}
+
+ClusterSettings ParameterLayers::Shared() const {
+  MutexLock lock(mutex_);
+  return cluster_;
+}
+
+std::uint64_t ParameterLayers::MoveBytesPerSecondMax() const {
+  MutexLock lock(mutex_);
+  const auto entry = cluster_.entries.find("shards.move_bytes_per_second_max");
+  const auto rate =
+      entry == cluster_.entries.end() ? std::nullopt : ParseInteger(entry->second.value);
+  return rate ? static_cast<std::uint64_t>(*rate) : configured_move_rate_;
 }
 
 std::vector<ParameterState> ParameterLayers::Describe() const {

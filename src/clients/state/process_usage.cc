@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cmath>
 #include <cstddef>
 #include <fstream>
 #include <optional>
@@ -219,15 +220,16 @@ std::uint64_t MemoryLimit(const std::filesystem::path& root) {
   return limit;
 }
 
-std::size_t CpuLimit(const std::filesystem::path& root) {
-  std::size_t cpus = std::max(1U, std::thread::hardware_concurrency());
+double CpuQuota(const std::filesystem::path& root) {
+  double cpus = std::max(1U, std::thread::hardware_concurrency());
   if (cpu_set_t mask; sched_getaffinity(0, sizeof mask, &mask) == 0) {
-    cpus = static_cast<std::size_t>(CPU_COUNT(&mask));
+    cpus = CPU_COUNT(&mask);
   }
   const auto apply = [&](std::istream& quota_file, std::istream& period_file) {
     const std::optional<std::uint64_t> quota = ReadCgroupLimit(quota_file);
     const std::optional<std::uint64_t> period = ReadCgroupLimit(period_file);
-    if (quota && period) cpus = std::min<std::size_t>(cpus, (*quota + *period - 1) / *period);
+    if (!quota || !period) return;
+    cpus = std::min(cpus, static_cast<double>(*quota) / static_cast<double>(*period));
   };
   for (const std::filesystem::path& directory : CgroupDirectories(root, "cpu")) {
     std::ifstream both(directory / "cpu.max");
@@ -237,6 +239,10 @@ std::size_t CpuLimit(const std::filesystem::path& root) {
     apply(quota, period);
   }
   return cpus;
+}
+
+std::size_t CpuLimit(const std::filesystem::path& root) {
+  return static_cast<std::size_t>(std::ceil(CpuQuota(root)));
 }
 
 std::uint64_t MeasureAndTrimMemory(std::uint64_t limit_bytes) {

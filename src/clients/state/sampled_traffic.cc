@@ -85,6 +85,12 @@ void SampledTraffic::AddKey(const ClientRecord& client, const CommandSpec& spec,
     details.writes += weight;
 }
 
+void SampledTraffic::AddSpanning(std::string_view prefix, std::uint64_t weight, MonotonicTime now) {
+  const std::string name(prefix.substr(0, kReportedNameBytesMax));
+  MutexLock lock(mutex_);
+  SecondAt(now).spanning_prefixes.Add(name, weight);
+}
+
 v1::TrafficReport SampledTraffic::Report(MonotonicTime now) const {
   const double window_start =
       std::chrono::duration<double>(now.since_boot - std::chrono::seconds(kWindowSeconds)).count();
@@ -93,6 +99,7 @@ v1::TrafficReport SampledTraffic::Report(MonotonicTime now) const {
   std::map<std::uint64_t, v1::KeyTraffic> keys;
   std::map<std::uint64_t, v1::ClientTraffic> clients;
   std::map<std::string_view, v1::CommandTraffic> commands;
+  std::map<std::string, v1::PrefixTraffic> prefixes;
   for (std::size_t index = 0; index <= kWindowSeconds; ++index) {
     const OneSecond second = CopyOfSecond(index);
     const double share = std::min(1.0, static_cast<double>(second.number + 1) - window_start);
@@ -118,6 +125,11 @@ v1::TrafficReport SampledTraffic::Report(MonotonicTime now) const {
       row.set_address(client.details.address);
       row.set_calls(row.calls() + in_window(client.weight));
     }
+    for (const auto& [prefix, counted] : second.spanning_prefixes.items()) {
+      v1::PrefixTraffic& row = prefixes[prefix];
+      row.set_prefix(prefix);
+      row.set_calls(row.calls() + in_window(counted.weight));
+    }
     for (const auto& [name, calls] : second.commands) {
       v1::CommandTraffic& row = commands[name];
       row.set_command(std::string(name));
@@ -128,6 +140,7 @@ v1::TrafficReport SampledTraffic::Report(MonotonicTime now) const {
   ListBusiest(keys, *report.mutable_keys());
   ListBusiest(clients, *report.mutable_clients());
   ListBusiest(commands, *report.mutable_commands());
+  ListBusiest(prefixes, *report.mutable_spanning_prefixes());
   return report;
 }
 

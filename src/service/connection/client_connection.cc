@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "connection/admission.h"
+#include "connection/command_sampling.h"
 #include "connection/preparation.h"
 #include "connection/redirection.h"
 #include "seshat/routing/request_traces.h"
@@ -153,6 +154,7 @@ OutputLimits ClientConnection::LimitsOfOutput() const {
 
 std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
   taken_at_ = dispatcher_.now();
+  taking_ = requests;
   delay_.OnSent();
   dispatcher_.Prefetch(requests);
   AccessTimes::Batch accesses(node_.clients.access_times, taken_at_);
@@ -253,10 +255,8 @@ void ClientConnection::Observe(const CommandSpec& spec, Arguments arguments,
       Has(spec.flags, CommandFlag::kWrite | CommandFlag::kTouches)) {
     accesses.Touch(spec, arguments);
   }
-  CommandSampler& sampler = lane_->sampler();
-  if (const std::uint64_t weight = sampler.Next(taken_at_, node_.env.settings.samples_per_second)) {
-    clients.traffic.Add(*session_.record, spec, arguments, weight, sampler.random(), taken_at_);
-  }
+  SampleCommand(session_, dispatcher_.table(), lane_->sampler(),
+                {.spec = &spec, .arguments = arguments, .pipeline = taking_, .at = taken_at_});
   if (clients.monitors.any() && !Has(spec.flags, CommandFlag::kAdmin)) {
     clients.monitors.Tell(Monitors::Line(node_.env.ports.clock->WallNow(), session_.database,
                                          session_.record->address.remote, spec, arguments));

@@ -91,6 +91,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   BatchDelay delay_{ReplyRoom::kCommandsMax};
   const CommandSpec* refused_prefix_ = nullptr;  // such as MULTI, if `login_` has refused it
 
+  std::span<const Arguments> taking_;  // valid during TakeAll
   std::deque<OwnedArguments> backlog_;
   std::size_t backlog_bytes_ = 0;
   std::string protocol_error_;                          // the last thing to answer

@@ -20,11 +20,11 @@ struct BalanceOptions {
   // Off: it only keeps `replicas`, `count_min` and the spread over zones, and ends shards without
   // slots.
   bool is_on = true;
-  std::uint64_t split_bytes = std::uint64_t{8} << 30;  // above 0
-  std::uint64_t split_load = 100'000;                  // commands a second; above 0
-  std::size_t moves_max = 4;                           // of slots and replicas, at a time
-  Duration dead_after = std::chrono::minutes(10);      // of silence
-  // How long a load must last, and how long a shard that has changed is left alone.
+  std::uint64_t split_bytes = 0;  // 0: a quarter of the smallest disk, from 8 to 64 GiB
+  std::uint64_t split_load = 0;   // commands a second that count as busy; 0: only CPU use does
+  std::size_t moves_max = 4;      // of slots and replicas, at a time
+  Duration dead_after = std::chrono::minutes(10);  // of silence
+  // How long `split_load` must last, and how long a shard that has changed is left alone.
   Duration rest = std::chrono::minutes(5);
   // How long shards must be cold and unchanged before they merge. It is far longer than `rest`, so
   // that a pause in the load does not undo a split.

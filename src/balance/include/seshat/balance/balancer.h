@@ -1,8 +1,8 @@
 // Balancer: a node's part in keeping shards evenly spread. Every node has one.
 //
-// It reports the shards that this node leads to the system group's leader, and learns from the
-// answer who leads the others. On that leader it also plans, and proposes the steps. It moves no
-// data itself. Source: docs/design.md#balancing.
+// It reports this node's load and the shards that it leads to the system group's leader, and learns
+// from the answer who leads the others. On that leader it also plans, and proposes the steps. It
+// moves no data itself. Source: docs/design.md#balancing.
 #pragma once
 
 #include <cstdint>
@@ -14,9 +14,11 @@
 #include <vector>
 
 #include "seshat/balance/balance_options.h"
+#include "seshat/balance/cluster_limit.h"
 #include "seshat/balance/shard_figures.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/unique_function.h"
+#include "seshat/cluster/load_figures.h"
 #include "seshat/ports/clock.h"
 #include "seshat/ports/executor.h"
 #include "seshat/ports/metrics.h"
@@ -43,15 +45,27 @@ struct BalancerPorts {
   std::function<std::uint64_t(GroupId shard)> bytes_of = {};  // of this node's replica
   // Frees the room of keys that were removed. Never blocks; `done` may run on any thread.
   std::function<void(GroupId shard, UniqueFunction<void()> done)> compact = {};
-  std::function<bool()> is_full = {};  // this node's disk
+  std::function<bool()> is_full = {};              // this node's disk
+  std::function<std::uint64_t()> disk_bytes = {};  // its size; 0: unknown
+  std::function<CpuUse()> cpu = {};                // of the last few seconds
+  std::function<BalanceOptions()> options = {};    // they replace those of Start
   std::function<void(GroupId shard, std::string_view step)> log = {};
   std::function<bool(GroupId shard)> delays_removal = {};  // as Archiver::DelaysRemoval
+};
+
+// The load of the whole cluster.
+struct LoadSummary {
+  std::map<NodeId, CpuUse> cpu = {};  // of the nodes that report
+  ClusterLimit limit = {};
+
+  bool operator==(const LoadSummary&) const = default;
 };
 
 // What a node has heard last.
 struct ShardOverview {
   std::map<GroupId, ShardFigures> shards = {};
   std::vector<std::string> steps = {};  // the balancer's latest, oldest first, with their reasons
+  LoadSummary load = {};                // empty if it has not been heard lately
 };
 
 // Threads: thread-safe. Lifetime: it works until it is dropped or its executor stops.

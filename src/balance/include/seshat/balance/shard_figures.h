@@ -14,7 +14,7 @@ struct ShardFigures {
   Term term = {};
   std::uint64_t keys = 0;
   std::uint64_t bytes = 0;       // an estimate
-  std::uint64_t load = 0;        // commands a second on the leader
+  std::uint64_t load = 0;        // commands a second; the system group's leader adds it
   std::uint64_t keys_moved = 0;  // in the move of slots that it is the source of
   bool is_shrinking = false;     // `bytes` still counts keys that have moved away
 

@@ -21,6 +21,7 @@
 #include "seshat/clients/sampled_traffic.h"
 #include "seshat/clients/subscriptions.h"
 #include "seshat/clients/traffic_pause.h"
+#include "seshat/clients/traffic_tally.h"
 #include "seshat/clients/users.h"
 
 namespace seshat {
@@ -76,6 +77,7 @@ struct LocalClients {
   RunningScript running_script;
   AccessTimes access_times;
   SampledTraffic traffic;
+  TrafficTally load;
 
  private:
   void OnUserChanged(const User& user, bool must_disconnect) const;

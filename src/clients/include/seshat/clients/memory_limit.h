@@ -11,7 +11,9 @@ namespace seshat {
 // (v1 and v2), RLIMIT_DATA and RLIMIT_AS. `root`: tests have a /proc and a /sys of their own.
 std::uint64_t MemoryLimit(const std::filesystem::path& root = "/");
 
-// The CPUs in the affinity mask, or the cgroup's quota rounded up if that is less. At least 1.
+// The CPUs in the affinity mask, or the cgroup's quota (v1 and v2) if that is less. Above 0.
+double CpuQuota(const std::filesystem::path& root = "/");
+// CpuQuota, rounded up.
 std::size_t CpuLimit(const std::filesystem::path& root = "/");
 
 // Returns the bytes that the process has allocated. Near `limit_bytes` it also makes the allocator

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <atomic>
+#include <cstdint>
 #include <map>
 #include <set>
 #include <string>
@@ -38,6 +39,10 @@ class ParameterLayers {
 
   // What was set of Redis's parameters that change nothing here.
   ParameterValues WithoutEffect() const SESHAT_EXCLUDES(mutex_);
+  // All cluster settings, also those that are no parameters.
+  ClusterSettings Shared() const SESHAT_EXCLUDES(mutex_);
+  // The cluster setting shards.move_bytes_per_second_max, or else that of the options.
+  std::uint64_t MoveBytesPerSecondMax() const SESHAT_EXCLUDES(mutex_);
   // Ascending by name.
   std::vector<ParameterState> Describe() const SESHAT_EXCLUDES(mutex_);
 
@@ -48,6 +53,7 @@ class ParameterLayers {
 
   RuntimeSettings& settings_;
   const ServicePorts& ports_;
+  const std::uint64_t configured_move_rate_;
   ParameterValues defaults_;  // immutable after the constructor
   std::atomic<LogLevel> log_level_;
 

@@ -30,6 +30,9 @@ class SampledTraffic {
   // Counts a command `weight` times. Pre: the arguments fit the arity.
   void Add(const ClientRecord& client, const CommandSpec& spec, Arguments arguments,
            std::uint64_t weight, Random& random, MonotonicTime now) SESHAT_EXCLUDES(mutex_);
+  // Counts a command that a hash tag in `prefix` would keep from the coordinator.
+  void AddSpanning(std::string_view prefix, std::uint64_t weight, MonotonicTime now)
+      SESHAT_EXCLUDES(mutex_);
   // Without shards and nodes.
   v1::TrafficReport Report(MonotonicTime now) const SESHAT_EXCLUDES(mutex_);
 
@@ -38,6 +41,7 @@ class SampledTraffic {
  private:
   static constexpr std::int64_t kWindowSeconds = 5;
   static constexpr std::size_t kRowsMax = 512;
+  static constexpr std::size_t kPrefixesMax = 64;
 
   struct KeyDetails {
     std::string name = {};
@@ -55,6 +59,7 @@ class SampledTraffic {
     std::int64_t number = 0;  // since boot
     HeavyHitters<std::uint64_t, KeyDetails> keys{kRowsMax};
     HeavyHitters<std::uint64_t, ClientDetails> clients{kRowsMax};
+    HeavyHitters<std::string> spanning_prefixes{kPrefixesMax};
     std::map<std::string_view, std::uint64_t> commands = {};
   };
 

@@ -7,6 +7,7 @@
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
 #include "seshat/base/unique_function.h"
+#include "seshat/cluster/load_figures.h"
 #include "seshat/resp/reply.h"
 
 namespace seshat {
@@ -29,6 +30,8 @@ class ShardHost {
   virtual std::shared_ptr<const DataGroupInfo> InfoOf(GroupId group) const = 0;
   // Records who leads a shard, according to another node.
   virtual void NoteLeader(GroupId group, NodeId leader) = 0;
+  // The commands that this node's clients have sent since the last call.
+  virtual TrafficByShard TakeTraffic() = 0;
 
   // Brings a command (EncodeBootstrapCluster, EncodeRegisterNode) to the system group's leader,
   // here or in one hop. `done` gets the state machine's reply, which may be an error reply.

@@ -5,6 +5,7 @@
 
 #include "seshat/balance/balance_options.h"
 #include "seshat/clients/service_options.h"
+#include "seshat/cluster/cluster_settings.h"
 #include "seshat/config/node_config.h"
 #include "seshat/ports/rng.h"
 #include "seshat/raft/fitness.h"
@@ -14,7 +15,7 @@ namespace seshat {
 
 std::size_t RequestBytesMax(const NodeConfig& config);
 ServiceOptions ServiceOptionsOf(const NodeConfig& config, Rng& rng);
-BalanceOptions BalanceOptionsOf(const NodeConfig& config);
+BalanceOptions BalanceOptionsOf(const NodeConfig& config, const ClusterSettings& cluster);
 FitnessOptions FitnessOptionsOf(const NodeConfig& config);
 OtlpOptions OtlpOptionsOf(const NodeConfig& config);
 

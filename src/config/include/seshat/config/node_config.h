@@ -98,8 +98,8 @@ struct ShardSettings {
   std::uint64_t replicas = 0;
   std::uint64_t count_min = 1;
   bool balance = true;
-  std::uint64_t split_bytes = std::uint64_t{8} << 30;
-  std::uint64_t split_commands_per_second = 100'000;
+  std::uint64_t split_bytes = 0;                // 0: by the smallest disk
+  std::uint64_t split_commands_per_second = 0;  // 0: only CPU use counts
   std::uint64_t rest_seconds = 300;
   std::uint64_t merge_seconds = 3600;
   std::uint64_t dead_node_seconds = 600;

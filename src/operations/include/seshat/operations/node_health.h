@@ -35,6 +35,7 @@ struct NodeHealthPorts {
   const DiskGuard* disk = nullptr;
   const Balancer* balancer = nullptr;
   const FitnessMonitor* fitness = nullptr;
+  std::function<std::size_t()> replicas = {};  // shards.replicas
   std::function<bool()> is_expiry_held = {};
   std::function<bool()> is_out_of_memory = {};
   std::function<ArchiveStatus()> archive_status = {};  // called only if the archive is enabled

@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <functional>
 #include <future>
+#include <map>
 #include <optional>
 #include <string>
 
@@ -32,12 +33,14 @@ namespace seshat {
 Status CheckMajority(const ShardPlacement& shard, const std::function<bool(NodeId)>& is_reachable);
 
 // Turns what an operator asks of a shard into the command of the system group that does it.
-// A new shard gets `replicas` of the reachable members: in different zones, and then those that
-// have the fewest. A move of a replica that makes the spread over zones worse is refused. Errors:
-// kInvalidArgument, saying what is allowed. The system group checks the rest.
+// A new shard gets `replicas` of the reachable members: in different zones, then those that
+// have the fewest, and then the least busy by `cpu`. A move of a replica that makes the spread over
+// zones worse is refused. Errors: kInvalidArgument, saying what is allowed. The system group checks
+// the rest.
 Result<ShardChange> ResolveShardRequest(const ShardRequest& request, const ClusterState& state,
                                         std::size_t replicas,
-                                        const std::function<bool(NodeId)>& is_reachable);
+                                        const std::function<bool(NodeId)>& is_reachable,
+                                        const std::map<NodeId, CpuUse>& cpu);
 
 // Lifetime: all of it outlives the requests.
 struct OperatorRequestPorts {
@@ -49,7 +52,7 @@ struct OperatorRequestPorts {
   // A command to the system group; `done` runs once, or never where the node stops.
   std::function<void(std::string command, UniqueFunction<void(Result<Reply>)> done)> propose = {};
   const Balancer* balancer = nullptr;
-  std::size_t replicas = 3;  // of a new shard
+  std::function<std::size_t()> replicas = {};  // shards.replicas
   // As RequestSettingChange.
   std::function<void(const std::string& name, const std::optional<std::string>& value,
                      UniqueFunction<void(Status)> done)>

@@ -21,6 +21,7 @@
 #include "seshat/clients/observations.h"
 #include "seshat/clients/parameter_state.h"
 #include "seshat/clients/service_options.h"
+#include "seshat/cluster/cluster_settings.h"
 #include "seshat/cluster/shard_host.h"
 #include "seshat/replica/data_state_machine.h"
 #include "seshat/resp/connection.h"
@@ -88,6 +89,7 @@ class Service final : public RequestHandlerFactory, public ShardHost {
   void RemoveDataGroup(GroupId group) override;
   std::shared_ptr<const DataGroupInfo> InfoOf(GroupId group) const override;
   void NoteLeader(GroupId group, NodeId leader) override;
+  TrafficByShard TakeTraffic() override;
   void ProposeSystemCommand(std::string command, UniqueFunction<void(Result<Reply>)> done) override;
 
   // For tests, which have groups of their own making.
@@ -108,7 +110,11 @@ class Service final : public RequestHandlerFactory, public ShardHost {
   //         or kUnavailable.
   void ChangeClusterSetting(const std::string& name, const std::optional<std::string>& value,
                             UniqueFunction<void(Status)> done);
+  // The same for settings that the caller has checked.
+  void ChangeClusterSettings(SettingsChange change, UniqueFunction<void(Status)> done);
   std::vector<ParameterState> DescribeParameters() const;
+  // They may be newer than those of the cluster state.
+  ClusterSettings SharedSettings() const;
 
   // RequestHandlerFactory.
   std::unique_ptr<RequestHandler> Accept(const PeerAddress& peer, ReplySink& sink,
