@@ -44,6 +44,11 @@ def memory_cap(name: str, limit_bytes: int) -> Iterator[tuple[str, ...]]:
         yield prefix
 
 
+def move_if_running(pid: int, group: pathlib.Path) -> None:
+    with contextlib.suppress(ProcessLookupError):
+        (group / "cgroup.procs").write_text(str(pid))
+
+
 @contextlib.contextmanager
 def quotas(pids: list[int], cores: float, period_us: int = 20_000) -> Iterator[bool]:
     """Holds each process to `cores`. Gives whether that was possible.
@@ -64,7 +69,7 @@ def quotas(pids: list[int], cores: float, period_us: int = 20_000) -> Iterator[b
                 for name, limit in limits.items():
                     (group / name).write_text(limit)
                 (group / "cgroup.procs").write_text(str(pid))
-                undo.callback((parent / "cgroup.procs").write_text, str(pid))
+                undo.callback(move_if_running, pid, parent)
         except OSError as error:
             print(f"no CPU quota, so the rate is an estimate: {error}", file=sys.stderr)
             undo.close()

@@ -24,6 +24,11 @@ READ_US = 500
 class DelayedNetwork(Network):  # type: ignore[misc]
     """Connects the nodes through native/delay_line.cc. The links to clients have no delay."""
 
+    def place(self, node: Any) -> None:
+        super().place(node)
+        # `ip netns exec` would hide /sys/fs/cgroup, where the node finds its CPU quota.
+        node.command = ("nsenter", f"--net=/run/netns/{node.command[-1]}")
+
     def connect(self, node: Any, namespace: str) -> None:
         # Large packets make up for the segmentation offload that the device lacks.
         ip("-n", self.bridge, "link", "set", f"node-{node.id}", "netns", namespace,
