@@ -14,7 +14,6 @@ byte refused;       // their clients were told that they did not take effect
 hidden byte remaining, is_serializable, is_atomic, runs_once, has_no_deadlock;
 
 #define TOOK_EFFECT(op, set, unused) ((applied[op] & (set)) != 0)
-#define IS_INCOMPLETE(op, unused, unused_too) (applied[op] != keys[op])
 
 inline begin(op) {
   if

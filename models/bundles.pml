@@ -230,17 +230,6 @@ inline remove_part(b, s) {
   WHEN(!BROKEN(BLOCKED_RESUMED), resume_blocked(s))
 }
 
-// The node answers each unit once its own shards have run it. Doing so at once is the hardest case
-// for the order in real time.
-inline answer_units(b) {
-  chosen = THOSE(IS_INCOMPLETE, 0, 0);
-  EACH(i) {
-    WHEN(HAS(commands[b] & committed, i) && (unit[i] & chosen) == 0 &&
-             (unit_keys[i] & parked[b]) == 0 && phase[b] == RUNNING,
-         answered = answered | BIT(i))
-  }
-}
-
 #define TO_RUN(orders, s) ((orders) & named[s] & parts[s])
 #define MAY_RUN(b, orders, s) \
   (HAS(orders, b) && (ahead[b] & (orders)) == 0 && \
@@ -277,8 +266,7 @@ inline end_run(s) {
   :: else ->
      printf("shard %d removes the part of bundle %d\n", s, running);
      paused = paused & ~KEYS_IN(s);
-     remove_part(running, s);
-     answer_units(running)
+     remove_part(running, s)
   fi;
   serve_blocked(s);
   running = 0
@@ -355,6 +343,9 @@ inline park(b, s) {
 #define IS_LEFT_OUT(op, silent, units) ((unit_keys[op] & (silent)) || (unit[op] & (units)))
 
 // `silent`: the keys of a shard on which the node has given up. Its park may have arrived or not.
+//
+// Blind writes are answered now, and other units after their run. Here all are answered now, which
+// only adds to the order in real time that the history must keep.
 inline order(b, silent) {
   chosen = struck | (BROKEN(ORDER_ACCEPTED_UNITS) -> 0 : met[b]);
   chosen = commands[b] & THOSE(IS_LEFT_OUT, silent, chosen);
@@ -368,6 +359,7 @@ inline order(b, silent) {
      refuse(chosen);
      decided = decided | BIT(b);
      committed = committed | (commands[b] & ~chosen);
+     answered = answered | (commands[b] & ~chosen);
      ahead[b] = open_orders;
      open_orders = open_orders | BIT(b);
      order_count++;
@@ -408,6 +400,7 @@ end:
        printf("node of bundle %d gives up on shard %d\n", b, s);
        order(b, KEYS_IN(s))
      }
+  // The list comes in a step of its own, or with the park of the node's next bundle.
   :: atomic {
        phase[b] == RUNNING && HAS(named[s], b) && CAN_RUN(list[b], s) ->
        run_part(list[b], s)
