@@ -65,6 +65,9 @@ class StoreRows final : public RowSource {
     if (!view) throw StoreFailure{view.error()};
     Check((*view)->Scan(first, end, visit));
   }
+  void Prefetch(std::span<const std::string> row_keys) const override {
+    store_.Prefetch(group_, row_keys);
+  }
 
  private:
   const StateStore& store_;

@@ -16,6 +16,7 @@
 #include "seshat/apply/data_command_table.h"
 #include "seshat/apply/pipelined_commands.h"
 #include "seshat/apply/reply_delivery.h"
+#include "seshat/apply/row_prefetch.h"
 #include "seshat/base/wire_format.h"
 #include "shard_writes.h"
 #include "waiting/waiting_clients.h"
@@ -198,30 +199,39 @@ class PartRunner {
   // Returns how many it has run.
   std::uint32_t RunPieces(std::span<const Piece> pieces, UnixMillis time, std::string& replies) {
     const ApplyOptions options{.entry_time = time, .limits = txn_.limits()};
-    RowReadAhead ahead(pieces.size(), [&](const DiskWait& /*wait*/, std::size_t i) {
-      DataCommand command;
-      DecodeOrThrow(pieces[i].command, command);
-      if (command.arguments.size() < 2) return std::string(kAppliedRowKey);  // which is in memory
-      return ValueRowKey(RowKind::kValue, txn_.PlaceOf(command.database), command.arguments[1]);
-    });
+    std::vector<DataCommand> commands(std::min(pieces.size(), RowPrefetch::kKeysMax));
+    std::vector<std::string> row_keys(commands.size());
     std::uint32_t count = 0;
-    for (; count < pieces.size() && cost_ < kRunCostMax; ++count, ahead.Advance()) {
-      const Piece& piece = pieces[count];
-      if (piece.kind != PieceKind::kFurther) ServeWaitingClients(rows_, options);
-      AppendWithLength(
-          replies, EncodeKept(RunPiece(piece, options, replies.size()), kFeatureLevelKeptReplies));
+    while (count < pieces.size() && cost_ < kRunCostMax) {
+      row_keys.resize(std::min(commands.size(), pieces.size() - count));
+      for (std::size_t i = 0; i < row_keys.size(); ++i) {
+        DecodeOrThrow(pieces[count + i].command, commands[i]);
+        const Arguments arguments = commands[i].arguments;
+        AssignValueRowKey(row_keys[i], RowKind::kValue, txn_.PlaceOf(commands[i].database),
+                          arguments.size() > 1 ? arguments[1] : "");
+      }
+      // The first key of each command is loaded ahead, from memory or from the disk.
+      rows_.source().Prefetch(row_keys);
+      RowReadAhead ahead(row_keys.size(),
+                         [&](const DiskWait&, std::size_t i) { return row_keys[i]; });
+      for (std::size_t i = 0; i < row_keys.size() && cost_ < kRunCostMax; ++i, ahead.Advance()) {
+        const PieceKind kind = pieces[count++].kind;
+        if (kind != PieceKind::kFurther) ServeWaitingClients(rows_, options);
+        const Reply reply = RunPiece(kind, commands[i], options, replies.size());
+        AppendWithLength(replies, EncodeKept(reply, kFeatureLevelKeptReplies));
+      }
     }
     return count;
   }
 
-  Reply RunPiece(const Piece& piece, const ApplyOptions& options, std::size_t reply_bytes) {
-    DecodeOrThrow(piece.command, command_);
-    const bool must_run = piece.kind != PieceKind::kWhole && SpecOf(command_).IsWrite();
+  Reply RunPiece(PieceKind kind, const DataCommand& command, const ApplyOptions& options,
+                 std::size_t reply_bytes) {
+    const bool must_run = kind != PieceKind::kWhole && SpecOf(command).IsWrite();
     const std::uint64_t bytes_max = must_run ? 0 : rows_.applied().command_bytes_max;
     const std::uint64_t cost_before = std::exchange(cost_, kRunCostMax);  // if it is rolled back
     rows_.SetBudget({});
     return RunWithinBudget(rows_, bytes_max, options, [&] {
-      Reply reply = RunDataCommand(command_, rows_, options);
+      Reply reply = RunDataCommand(command, rows_, options);
       rows_.ChargeLastEdit();
       if (const std::size_t room = RoomOf(reply);
           bytes_max != 0 && room > kSmallReplyBytesMax && reply_bytes + room > kPartReplyBytesMax) {
@@ -234,7 +244,6 @@ class PartRunner {
 
   Transaction& txn_;
   Keyspace& rows_;
-  DataCommand command_;
   std::uint64_t cost_ = 0;
 };
 

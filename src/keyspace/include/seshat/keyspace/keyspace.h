@@ -14,6 +14,7 @@
 #include <memory>
 #include <memory_resource>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -44,6 +45,8 @@ class RowSource {
   virtual void Scan(
       std::string_view first, std::string_view end,
       const std::function<bool(std::string_view key, std::string_view value)>& visit) = 0;
+  // As StateStore::Prefetch.
+  virtual void Prefetch(std::span<const std::string> /*row_keys*/) const {}
   // False: its user catches NotInMemory, and repeats the read on a thread that may block.
   virtual bool MayBlock() const { return true; }
 };
@@ -196,6 +199,7 @@ class Keyspace {
   // Lowers the bound of EvictPages. It changes no result.
   void LimitLoadedPages(std::size_t bytes) { loaded_bytes_max_ = bytes; }
 
+  const RowSource& source() const { return source_; }
   const AppliedState& applied() const { return applied_; }
   AppliedState& applied() { return applied_; }
   // Between commands that are never written: lets go of rows that were only read, if they are many.
