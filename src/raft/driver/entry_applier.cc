@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -47,7 +48,10 @@ bool EntryApplier::MayDelay(MonotonicTime now) {
   if (!group_.ports.may_delay_apply || !group_.ports.may_delay_apply()) return false;
   const LogIndex last = group_.core.ApplicableIndex();
   if (last >= next_ + kDelayedEntriesMax) return false;
-  if (group_.core.CachedBytes(next_, last) > kDelayedBytesMax) return false;
+  if (counted_to_ < next_) delayed_bytes_ = 0;
+  delayed_bytes_ += group_.core.CachedBytes(std::max(next_, counted_to_.Next()), last);
+  counted_to_ = last;
+  if (delayed_bytes_ > kDelayedBytesMax) return false;
   const MutexLock lock(mutex_);
   return waiters_.empty();
 }

@@ -73,6 +73,8 @@ class EntryApplier {
   bool is_loading_ = false;
   bool is_delaying_ = false;
   MonotonicTime delay_until_;
+  std::size_t delayed_bytes_ = 0;  // of the committed entries up to `counted_to_`
+  LogIndex counted_to_;
 
   // Owned by the apply executor.
   const std::unique_ptr<StateMachine> state_machine_;

@@ -1,6 +1,7 @@
 #include "driver/ready_writer.h"
 
 #include <algorithm>
+#include <chrono>
 
 #include "codec/entry_codec.h"
 #include "codec/state_codec.h"
@@ -12,6 +13,8 @@ namespace {
 
 // On a nearly full disk. It covers followers that keep up; the others get a snapshot.
 constexpr std::uint64_t kShortLogTailBytes = 4 << 20;
+// The row costs as much as a small entry. A restart learns the rest from the leader.
+constexpr Duration kCommitHintInterval = std::chrono::milliseconds(20);
 
 }  // namespace
 
@@ -63,8 +66,18 @@ LogWrite ReadyWriter::Encode(const Ready& ready) {
   for (const Entry& entry : ready.entries) {
     write.records.push_back({entry.index, EncodeEntry(entry)});
   }
-  if (ready.hard_state) write.state_row = EncodeHardState(*ready.hard_state);
+  if (ready.hard_state && (ready.install || !MaySkip(*ready.hard_state))) {
+    write.state_row = EncodeHardState(*ready.hard_state);
+    stored_state_ = *ready.hard_state;
+    state_stored_at_ = group_.Now();
+  }
   return write;
+}
+
+bool ReadyWriter::MaySkip(HardState state) const {
+  if (!stored_state_ || group_.Now() >= state_stored_at_ + kCommitHintInterval) return false;
+  state.commit = stored_state_->commit;
+  return state == *stored_state_;
 }
 
 void ReadyWriter::TrackLogSize(const LogWrite& write) {

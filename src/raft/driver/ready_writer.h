@@ -49,6 +49,8 @@ class ReadyWriter {
   };
 
   LogWrite Encode(const Ready& ready);
+  // Whether only its commit index is new, and was stored a moment ago.
+  bool MaySkip(HardState state) const;
   void TrackLogSize(const LogWrite& write);
   void Submit(LogWrite write, std::uint64_t number, bool compacts);
   void NotifyPersisted(std::uint64_t number);  // any thread
@@ -62,6 +64,8 @@ class ReadyWriter {
   LogSizes log_sizes_;
   LogIndex snapshot_index_;
   std::uint64_t bytes_since_snapshot_;
+  std::optional<HardState> stored_state_;
+  MonotonicTime state_stored_at_;
 };
 
 }  // namespace seshat
