@@ -100,9 +100,9 @@ ClusterLimit LimitFinder::FindKind() const {
       nodes_, {}, [](const Node& node) { return node.condition.log_sync; });
   if (total_.commands >= 1 && slowest.condition.log_sync >= kSlowLogSync) {
     return {.kind = "disk",
-            .summary = fmt::format("The disk of node {} takes {} ms to sync the log.",
-                                   slowest.id.value(),
-                                   slowest.condition.log_sync / std::chrono::milliseconds(1)),
+            .summary =
+                fmt::format("The disk of node {} takes {} ms to sync the log.", slowest.id.value(),
+                            slowest.condition.log_sync / std::chrono::milliseconds(1)),
             .advice = "Use faster disks, or send more writes at once."};
   }
   return {.kind = "none",
@@ -122,9 +122,9 @@ std::optional<ClusterLimit> LimitFinder::OfBusyKey(const Node& busiest) const {
   }
   return ClusterLimit{
       .kind = "key",
-      .summary = fmt::format("One key or hash tag, in slot {}, gets {:.0f}% of the commands, and {}.",
-                             slot->value(), Percent(led.by_slot.at(*slot)),
-                             CpuText(busiest.id, busiest.condition.cpu)),
+      .summary = fmt::format(
+          "One key or hash tag, in slot {}, gets {:.0f}% of the commands, and {}.", slot->value(),
+          Percent(led.by_slot.at(*slot)), CpuText(busiest.id, busiest.condition.cpu)),
       .advice = "A slot cannot be split. Use several keys or hash tags, or faster nodes.",
       .busy_slot = slot};
 }
@@ -164,9 +164,9 @@ ClusterLimit LimitFinder::OfOneNode(const Node& busiest) const {
                                             CpuText(busiest.id, busiest.condition.cpu))};
   const double taken = total_.ShareOf(busiest.condition.commands_taken);
   if (serving_ > 1 && taken * static_cast<double>(nodes_.size()) > 2) {
-    limit.advice = fmt::format(
-        "Clients send {:.0f}% of the commands to that node. Connect them to all nodes.",
-        100 * taken);
+    limit.advice =
+        fmt::format("Clients send {:.0f}% of the commands to that node. Connect them to all nodes.",
+                    100 * taken);
   } else if (total_.commands < 1) {
     limit.advice = "Commands on keys do not cause it. See `seshat top`.";
   } else {

@@ -85,8 +85,8 @@ void CountLoad(const Session& session, const RoutingTable& table, const TakenCom
   const MultiState& multi = session.multi;
   const bool is_guarded = multi.is_open() && !multi.watched.empty();
   if (is_guarded) AddWatchedKeys(multi, keys);
-  const bool spans = HasKeyOutside(keys, slot) ||
-                     (is_guarded && multi.watched.size() > kWatchedInspectedMax);
+  const bool spans =
+      HasKeyOutside(keys, slot) || (is_guarded && multi.watched.size() > kWatchedInspectedMax);
   TrafficTally::Part part = nullptr;
   if (spans || HasCompanionOutside(session, command, slot, random)) {
     if (!is_guarded && MayBeBundled(spec, command.arguments)) {
