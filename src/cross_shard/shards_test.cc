@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdlib>
 #include <deque>
@@ -449,6 +450,21 @@ TEST_F(ShardsTest, AReadWaitsOnWhenALockLastsForLong) {
   Pass(100);
 
   EXPECT_EQ(client_.Received(), "+OK\r\n");
+}
+
+// Another transaction may then get the texts of shard 1, and the two could wait for each other.
+TEST_F(ShardsTest, AWaitingTransactionUnlocksAllShardsAfterAnAbortAtItsHome) {
+  node_.service().subsystems().routing->transactions.Add(lost_);  // so its lock lasts
+  Lock(3, "a", lost_);
+  EXPECT_EQ(client_.Run({"DBSIZE"}), "");
+  const TransactionId waiting = Applied(2).shard.locks.at(0).holder;
+
+  v1::ShardStep abort = StepOf(waiting);
+  abort.set_abort(true);
+  Step(1, abort);
+  for (int i = 0; i < 30; ++i) Pass(100);
+
+  EXPECT_FALSE(std::ranges::contains(Applied(2).shard.locks, waiting, &SlotLock::holder));
 }
 
 TEST_F(ShardsTest, WaitingForNewEntriesOfAStreamBeginsWithoutAReadIndex) {
