@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <chrono>
+#include <ranges>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -61,6 +63,16 @@ CommandText EvalOf(const std::vector<AppendOperation>& operations) {
   return text;
 }
 
+// Whether an MSET has been answered so recently that its shards may have yet to run it.
+bool HasFreshStamp(const std::vector<AppendTransaction>& history, SimTime now) {
+  constexpr std::size_t kRecentTransactions = 100;
+  return std::ranges::any_of(history | std::views::reverse | std::views::take(kRecentTransactions),
+                             [&](const AppendTransaction& each) {
+                               return each.where.ends_with("MSET") &&
+                                      now < each.returned + std::chrono::milliseconds(1);
+                             });
+}
+
 bool IsNullReply(const Reply& reply) {
   return reply.type == Reply::Type::kNull || reply.type == Reply::Type::kNullArray;
 }
@@ -68,7 +80,15 @@ bool IsNullReply(const Reply& reply) {
 }  // namespace
 
 std::vector<CommandText> ContentionStory::NextCommands(Random& random, std::size_t client) {
-  if (may_write_ && random.Chance(1, 12)) {
+  if (may_write_ && HasFreshStamp(shared_.history, scheduler_.now()) && random.Chance(3, 4)) {
+    // A write or a script in one shard must not pass that MSET.
+    const AppendOperation read{.key = StampKey(random.Below(2))};
+    const bool is_script = random.Chance(1, 2);
+    requests_.push_back(
+        {.form = is_script ? Form::kScript : Form::kCommand,
+         .operations = {read},
+         .commands = {is_script ? EvalOf({read}) : CommandText{"GETEX", read.key}}});
+  } else if (may_write_ && random.Chance(1, 12)) {
     AddBlocking(random);
   } else if (may_write_ && !shared_.is_stamping && random.Chance(1, 6)) {
     AddMSet();  // alone, it is answered before the shards have run it
