@@ -77,7 +77,8 @@ Reply CorrectShardClock(Keyspace& rows, const v1::CorrectShardClock& step) {
     return Accepted(false);
   }
   applied.clock_correction = step.number();
-  if (step.shift_ms() == 0) {
+  // Parked parts must run with the old offset, so the lock of a shift waits for them.
+  if (step.shift_ms() == 0 && applied.shard.parts.empty()) {
     applied.clock_offset_ms = step.offset_ms();
     return Accepted(true);
   }
@@ -93,7 +94,9 @@ Reply ContinueClockShift(Keyspace& rows) {
   ClockShift& shift = *applied.clock_shift;
   std::string rest;
   std::size_t weight = 0;
-  for (const std::string& row_key : FindTimedValues(rows, shift.next_row, rest)) {
+  std::vector<std::string> row_keys;
+  if (shift.by_ms != 0) row_keys = FindTimedValues(rows, shift.next_row, rest);
+  for (const std::string& row_key : row_keys) {
     if (ShiftValue(rows, rows.Find(row_key), shift, weight)) continue;
     rest = row_key;
     break;

@@ -174,8 +174,7 @@ Reply RunShardStep(Transaction& txn, Arguments args) {
   RequireSound(id != kClockShiftId && (id != TransactionId() || step.has_purge()));
   if (step.has_lock()) return AddLock(txn, step);
   if (step.has_park()) return ParkPart(txn, id, step);
-  if (step.has_order()) return DecideBundle(txn, id, &step.order());
-  if (step.has_resolve()) return DecideBundle(txn, id, nullptr);
+  if (step.has_order() || step.has_resolve()) return DecideBundle(txn, id, step);
   if (step.has_run()) return RunPartsAndReply(txn, id, step);
   if (step.has_drop()) {
     DropPart(rows, id);

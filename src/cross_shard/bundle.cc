@@ -80,6 +80,10 @@ Future<std::map<GroupId, CallFailure>> Bundle::Park(MonotonicTime until, Bundle*
 }
 
 void Bundle::TakeParkReply(const v1::ParkReply& parked, const Part& part) {
+  if (!times_.empty() && parked.clock_correction() != clock_correction_) {
+    EndAll({.is_refused = true});
+  }
+  clock_correction_ = parked.clock_correction();
   times_.push_back({parked.time_ms()});
   for (const auto& [unit, share] : part.shares) {
     if (std::ranges::binary_search(parked.refused(), unit)) End(units_[unit], {.is_refused = true});
@@ -102,6 +106,7 @@ Future<bool> Bundle::Order(std::vector<TransactionId> closed) {
   for (const auto& [shard, part] : parts_) order_.shards.push_back(shard);
   v1::ShardStep step = StepOf(id_);
   *step.mutable_order() = ToProto(order_);
+  step.set_clock_correction(clock_correction_);
   for (const TransactionId& id : closed) *step.add_closed() = ToProto(id);
   const CallResult<Reply> reply = co_await Persist(calls_, kFirstDataGroup, std::move(step));
   const bool is_ordered = reply && IsAccepted(*reply);

@@ -50,6 +50,12 @@ class BundlesTest : public ShardsTest {
     Step(shard, step);
     node_.loop.Run();
   }
+  void CorrectClock(std::uint64_t shard, std::int64_t offset_ms) {
+    v1::ShardStep step;
+    step.mutable_correct_clock()->set_number(1);
+    step.mutable_correct_clock()->set_offset_ms(offset_ms);
+    Step(shard, step);
+  }
   // Parts and open orders.
   std::size_t Leftovers() {
     return Applied(1).shard.orders.size() + Applied(1).shard.parts.size() +
@@ -241,6 +247,32 @@ TEST_F(BundlesTest, AParkedKeyDoesNotExpireBeforeItsPartHasRun) {
   RunIn(3, id);
 
   EXPECT_EQ(client_.Run({"GET", "a"}), "$1\r\n1\r\n");
+}
+
+TEST_F(BundlesTest, AnOrderedPartRunsBeforeItsShardChangesItsOffset) {
+  const TransactionId id = Park({{"SET", "c", "1", "PX", "60000"}, {"SET", "a", "1"}});
+  Order(id);
+
+  CorrectClock(3, -5);
+  EXPECT_EQ(Applied(3).clock_offset_ms, 0);
+  AwaitUpkeep();
+  for (int i = 0; i < 100 && Applied(3).clock_shift; ++i) Pass(50);
+
+  EXPECT_EQ(Applied(3).clock_offset_ms, -5);
+  EXPECT_EQ(client_.Run({"GET", "a"}), "$1\r\n1\r\n");
+}
+
+TEST_F(BundlesTest, NoneIsOrderedWhileShardsHaveHadDifferentClockCorrections) {
+  for (const std::uint64_t shard : {1U, 2U}) {
+    CorrectClock(shard, -5);
+    EXPECT_EQ(client_.Run({"MSET", "c", "1", "a", "1"}), "+OK\r\n");
+    EXPECT_EQ(Orders(), 0U);
+  }
+
+  CorrectClock(3, -5);
+  EXPECT_EQ(client_.Run({"MSET", "c", "2", "a", "2"}), "+OK\r\n");
+
+  EXPECT_EQ(Orders(), 1U);
 }
 
 TEST_F(BundlesTest, AClientBlockedOnOneKeyIsServedAlthoughFurtherPartsAreParked) {

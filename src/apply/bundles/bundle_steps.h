@@ -30,8 +30,8 @@ Reply RunPartsAndReply(Transaction& txn, const TransactionId& bundle, const v1::
 
 // --- In shard 1 (orders.cc).
 
-// Without `order`, it aborts the bundle. Either does nothing if the bundle is decided already.
-Reply DecideBundle(Transaction& txn, const TransactionId& bundle, const v1::BundleOrder* order);
+// A step without an order aborts the bundle. Either does nothing if the bundle is decided already.
+Reply DecideBundle(Transaction& txn, const TransactionId& bundle, const v1::ShardStep& step);
 void CloseOrders(ShardState& shard, const v1::ShardStep& step);
 
 }  // namespace seshat

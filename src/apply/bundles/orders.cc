@@ -17,22 +17,24 @@ constexpr std::size_t kOpenOrdersMax = 1024;
 constexpr std::int64_t kOrderAgeMsMax = kNodeIdleMsMax / 2;
 
 // For a bundle without an open order. 1: it is ordered now, or was once.
-Reply Decide(Transaction& txn, const TransactionId& bundle, const v1::BundleOrder* order) {
+Reply Decide(Transaction& txn, const TransactionId& bundle, const v1::ShardStep& step) {
   Keyspace& rows = txn.rows();
   ShardState& shard = rows.applied().shard;
   KeptReplies decisions(rows, bundle.session);
   if (std::optional<Reply> earlier = decisions.Find(bundle.number)) {
     return earlier->IsError() ? Accepted(true) : *earlier;
   }
-  if (order != nullptr && order->time_ms() < txn.now().value - kOrderAgeMsMax) {
+  if (step.has_order() && step.order().time_ms() < txn.now().value - kOrderAgeMsMax) {
     return OutcomeUnknown("shard 1 may have forgotten its decision");
   }
-  const bool is_ordered = order != nullptr && rows.AtLevel(kFeatureLevelKeptReplies) &&
+  // During a correction of the clocks, the shards would give one stamp different meanings.
+  const bool is_ordered = step.has_order() && rows.AtLevel(kFeatureLevelKeptReplies) &&
+                          step.clock_correction() == rows.applied().clock_correction &&
                           shard.orders.size() < kOpenOrdersMax;
   decisions.Keep({.session = bundle.session, .number = bundle.number},
                  EncodeKept(Accepted(is_ordered), rows.applied().feature_level));
   if (!is_ordered) return Accepted(false);
-  BundleOrder accepted = FromProto(*order);
+  BundleOrder accepted = FromProto(step.order());
   accepted.bundle = bundle;
   // So that time does not run backward from one order to the next.
   accepted.time = std::max(accepted.time, txn.now());
@@ -43,12 +45,12 @@ Reply Decide(Transaction& txn, const TransactionId& bundle, const v1::BundleOrde
 
 }  // namespace
 
-Reply DecideBundle(Transaction& txn, const TransactionId& bundle, const v1::BundleOrder* order) {
+Reply DecideBundle(Transaction& txn, const TransactionId& bundle, const v1::ShardStep& step) {
   const ShardState& shard = txn.rows().applied().shard;
   RequireSound(bundle.session != 0 && (bundle.session & kClientSession) == 0);
   // An order stays open while one of its shards is down, which may outlast the session.
   if (!std::ranges::contains(shard.orders, bundle, &BundleOrder::bundle)) {
-    if (Reply decision = Decide(txn, bundle, order); decision != Accepted(true)) return decision;
+    if (Reply decision = Decide(txn, bundle, step); decision != Accepted(true)) return decision;
   }
   // It is empty if the order has been closed.
   v1::OpenOrders list;

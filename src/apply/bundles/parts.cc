@@ -264,6 +264,7 @@ Reply ParkPart(Transaction& txn, const TransactionId& bundle, const v1::ShardSte
   v1::ParkReply reply;
   reply.set_has_run(RunParts(txn, step) == RunEnd::kComplete);
   reply.set_time_ms(txn.now().value);
+  reply.set_clock_correction(applied.clock_correction);
   PartBuilder builder(txn, bundle);
   const auto is_same_unit = [](const Piece& a, const Piece& b) { return a.unit == b.unit; };
   for (const auto unit : *pieces | std::views::chunk_by(is_same_unit)) {

@@ -63,8 +63,9 @@ class Bundle {
   const ShardCalls calls_;
   const TransactionId id_;
   std::vector<BundledUnit> units_;
-  std::map<GroupId, Part> parts_;  // after Park, those that are parked
-  std::vector<UnixMillis> times_;  // at which they were
+  std::map<GroupId, Part> parts_;       // after Park, those that are parked
+  std::vector<UnixMillis> times_;       // at which they were
+  std::uint64_t clock_correction_ = 0;  // of their shards
   BundleOrder order_;
   bool is_ordered_ = false;
   std::vector<BundleOrder> open_orders_;  // up to this one
