@@ -11,6 +11,8 @@
 
 #include <fmt/format.h>
 
+#include "key_model.h"
+
 namespace seshat {
 namespace {
 

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "key_model.h"
 #include "timed_writes.h"
 
 namespace seshat {

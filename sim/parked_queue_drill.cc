@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "connection.h"
+#include "key_model.h"
 
 namespace seshat {
 

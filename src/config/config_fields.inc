@@ -243,8 +243,8 @@
   "the rate limit of each move of slots; 0: none"},
  SESHAT_CLEAR_BYTES(c.shards.move_bytes_per_second_max, 0)},
 {{"shards.move_changes_bytes_max", "SESHAT_SHARDS_MOVE_CHANGES_BYTES_MAX", "", false, "BYTES",
-  "memory for the keys that change during a move of slots, at least 1 MiB; beyond it, the move "
-  "compares all keys"},
+  "memory for the keys that change during a move of slots; beyond it, the move compares all "
+  "keys"},
  SESHAT_CLEAR_BYTES(c.shards.move_changes_bytes_max, 1 << 20)},
 {{"archive.url", "SESHAT_ARCHIVE_URL", "--archive", false, "DIR|URL",
   "back up continuously to s3://BUCKET/PREFIX, or to a directory that all nodes share"},

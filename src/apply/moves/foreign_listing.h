@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "seshat/apply/slot_copy.h"
+#include "seshat/resp/request.h"
 #include "shard_writes.h"
 
 namespace seshat {
