@@ -122,6 +122,7 @@ TEST(SimulationTest, KeptSeedsHold) {
     ASSERT_TRUE(fields >> options.seed >> options.nodes >> seconds >> mode >> options.ttl_clients)
         << line;
     options.faults_for = std::chrono::seconds(seconds);
+    if (std::size_t shards = 0; fields >> shards) options.shards = shards;
     options.mode = ParseMode(mode).value_or(SimMode::kSafety);
 
     const SimReport report = RunSimulation(options);

@@ -17,6 +17,10 @@ Reply ChargeTo(const std::weak_ptr<GatherMemory>& memory, Reply part) {
   return part;
 }
 
+Reply ReplyIn(Stage::Answer answer) {
+  return answer.encoded.empty() ? std::move(answer.reply) : answer.Decoded();
+}
+
 }  // namespace
 
 std::weak_ptr<Stage> ShardCalls::Send(GroupId group, const CommandSpec& spec,
@@ -56,7 +60,7 @@ Future<Reply> ShardCalls::Call(GroupId group, ForwardKind kind, Arguments argume
   Future<Reply> reply;
   Send(group, *spec, {.encoded = EncodeClientCommand(database, arguments), .kind = kind}, nullptr,
        [done = PromiseOf(reply), kind, memory = memory_](Stage::Answer answer) mutable {
-         Reply part = answer.encoded.empty() ? std::move(answer.reply) : answer.Decoded();
+         Reply part = ReplyIn(std::move(answer));
          done(kind == ForwardKind::kReads ? ChargeTo(memory, std::move(part)) : std::move(part));
        });
   return reply;
@@ -75,8 +79,18 @@ Future<CallResult<Reply>> ShardCalls::Step(GroupId group, const v1::ShardStep& s
                                            bool needs_room) const {
   const std::string bytes = step.SerializeAsString();
   const ForwardKind kind = needs_room ? ForwardKind::kWrites : ForwardKind::kUpkeep;
-  return Request(group, step.has_order() ? ForwardKind::kOrder : kind,
-                 std::array{kShardStep, std::string_view(bytes)});
+  // An ordered part runs in any case, so a refusal for lack of room would leave its outcome
+  // unknown.
+  const UnsentCommand command{
+      .encoded = EncodeClientCommand(0, std::array{kShardStep, std::string_view(bytes)}),
+      .kind = step.has_order() ? ForwardKind::kOrder : kind,
+      .may_be_applied = step.has_run()};
+  Future<CallResult<Reply>> result;
+  Send(group, *DataCommandTable().Find(kShardStep), command, nullptr,
+       [done = PromiseOf(result)](Stage::Answer answer) mutable {
+         done(ToCallResult(ReplyIn(std::move(answer))));
+       });
+  return result;
 }
 
 Reply ShardCalls::Charged(Reply part) const {
