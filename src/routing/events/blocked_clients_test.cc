@@ -136,6 +136,24 @@ TEST_F(BlockedClientsTest, ADepartingNodeDisconnectsItsOwnAndTakesNoMore) {
   ExpectThatAnElementStays();
 }
 
+TEST_F(BlockedClientsTest, ANodeThatStopsDepartingStillDisconnectsThoseThatItHasReleased) {
+  const ClusterState before = *node_.cluster.Get();
+  client_.Run({"BLPOP", "q", "0"});
+  node_.group->applies_at_once = false;
+  BeginToRemove(NodeId(1));
+  Pass(500ms);
+  node_.cluster.Publish(before);
+  Pass(500ms);
+  ASSERT_FALSE(client_.closed);
+
+  node_.group->applies_at_once = true;
+  node_.group->ApplyAll();
+  node_.loop.Run();
+
+  EXPECT_TRUE(client_.closed);
+  EXPECT_EQ(client_.Received(), "");
+}
+
 TEST_F(BlockedClientsTest, AShutdownDeliversWhatWasPoppedAndThenCloses) {
   TestClient second(node_);
   client_.Run({"BLPOP", "q", "0"});

@@ -287,8 +287,7 @@ void ClientConnection::OnStageDone() {
   const bool is_repeated = dispatcher_.HasUnsent(*stage);
   Resume([&] {
     if (was_blocked) SetBlocked(false);
-    if (was_blocked && node_.feeds.is_leaving() && stage->answers().back().reply.IsError())
-      return false;
+    if (was_blocked && TakeLeftQueue() && stage->answers().back().reply.IsError()) return false;
     if (is_repeated) TraceStage(node_.env, *stage, dispatcher_.now());
     if (dispatcher_.Repeat(*stage, blocked_.until)) return true;
     if (const std::optional<WaitingReply> waiting = dispatcher_.WriteReplies(*stage)) {
@@ -321,7 +320,7 @@ void ClientConnection::OnUnblocked(const BlockedCommand::InShard& wait, const Re
   Resume([&] {
     SetBlocked(false);
     const std::size_t announced_bytes = RoomNeededBy(reply);
-    if (reply.IsError() && announced_bytes == 0 && node_.feeds.is_leaving()) return false;
+    if (TakeLeftQueue() && reply.IsError() && announced_bytes == 0) return false;
     if (reply.items.size() == 2 && reply.items[0].turned_away) {  // its slot has moved
       dispatcher_.Route(*wait.spec, {.encoded = reply.items[1].text}, blocked_.until);
     } else {
@@ -378,8 +377,14 @@ void ClientConnection::SetBlocked(bool is_blocked) {
 
 void ClientConnection::LeaveQueueIfLeaving() {
   if (!node_.feeds.is_leaving()) return;
+  leaves_queue_ = blocked_.is_waiting();
   blocked_.IfStillInShard(node_.env.Now() + kLeaveQueueTimeout, [this] { Close(); });
   blocked_.Stop(is_pipelining_ ? WaitingEnd::kTimeout : WaitingEnd::kError);
+}
+
+// A node that gets a replica again stops departing, but its waits still end with an error.
+bool ClientConnection::TakeLeftQueue() {
+  return std::exchange(leaves_queue_, false) || node_.feeds.is_leaving();
 }
 
 bool ClientConnection::KeepsAccess() const {

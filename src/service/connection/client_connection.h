@@ -69,6 +69,8 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   // meanwhile still reaches the client. If there is none, the connection closes without a reply.
   // In a pipeline the command times out instead, so that the client keeps the other replies.
   void LeaveQueueIfLeaving();
+  // At the end of a wait: whether the node's leaving may have caused it.
+  bool TakeLeftQueue();
   // After a change of its user: whether it may go on listening, monitoring or waiting.
   bool KeepsAccess() const;
   void Close();
@@ -100,6 +102,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   bool closing_ = false;    // nothing is taken any more
   bool closed_ = false;
   bool is_pipelining_ = false;  // the latest request came before the reply to an earlier one
+  bool leaves_queue_ = false;   // LeaveQueueIfLeaving has stopped the current wait
 };
 
 }  // namespace seshat
