@@ -55,7 +55,8 @@ std::optional<std::string> PairStory::Judge(const std::vector<CommandText>& sent
                             ? reply.items[0].text == reply.items[1].text
                             : reply.integer % 2 == 0;
   if (reply.IsError()) return command.front() + " of a pair answers " + ToString(reply);
-  if (is_whole) return std::nullopt;
+  const bool is_atomic = command.front() != "DBSIZE" || feature_level_ >= kFeatureLevelKeptReplies;
+  if (is_whole || !is_atomic) return std::nullopt;
   return fmt::format("{} finds half of a pair: {}", command.front(), ToString(reply));
 }
 

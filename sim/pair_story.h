@@ -7,6 +7,7 @@
 #include <cstdint>
 
 #include "pipeline_story.h"
+#include "seshat/base/ids.h"
 
 namespace seshat {
 
@@ -15,6 +16,8 @@ class PairStory final : public PipelineStory {
  public:
   // No more FLUSHDB and SWAPDB.
   void SpareDatabases() { spares_databases_ = true; }
+  // That of the client's node. Below level 5, DBSIZE reads each shard at another instant.
+  void SetFeatureLevel(FeatureLevel level) { feature_level_ = level; }
 
  private:
   std::vector<CommandText> Choose(Random& random, std::size_t client) override;
@@ -23,6 +26,7 @@ class PairStory final : public PipelineStory {
                                    const std::vector<Reply>& replies) override;
 
   bool spares_databases_ = false;
+  FeatureLevel feature_level_;
   std::uint64_t writes_ = 0;
 };
 
