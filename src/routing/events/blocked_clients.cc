@@ -174,6 +174,11 @@ std::vector<NodeId> BlockedClients::FindWaitingNodes(Term term) {
       last_number_ = 0;
     }
     after = last_number_;
+    // Nobody is asked while no client waits, so that time is not silence.
+    const MonotonicTime now = routing_.env.Now();
+    if (now - std::exchange(checked_at_, now) > kPatienceWithSilence) {
+      for (auto& [id, node] : nodes_) node.heard_at = now;
+    }
   }
   const Result<std::unique_ptr<StateView>> view = routing_.env.ports.store->View(group_);
   if (!view) return {};  // the replica has just gone

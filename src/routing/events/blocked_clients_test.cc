@@ -111,6 +111,20 @@ TEST_F(BlockedClientsTest, ThoseOfAFollowerStayWhileItAnswersHeartbeats) {
   ExpectThatAnElementStays();
 }
 
+TEST_F(BlockedClientsTest, TheTimeWithoutBlockedClientsDoesNotCountAsSilence) {
+  AddActiveFollower(NodeId(2));
+  BlockAClientOf(2, 90'000);
+  Pass(500ms);
+  client_.Run({"RPUSH", "q", "job"});
+  Pass(10s);
+
+  node_.group->followers.back().recently_active = false;
+  BlockAClientOf(2, 90'001);
+  Pass(600ms);
+
+  EXPECT_EQ(Queued(), 1U);
+}
+
 TEST_F(BlockedClientsTest, ThoseOfADepartingFollowerAreDroppedAlthoughItIsAlive) {
   AddActiveFollower(NodeId(2));
   BlockAClientOf(2, 90'000);

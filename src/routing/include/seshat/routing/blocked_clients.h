@@ -90,6 +90,7 @@ class BlockedClients : public std::enable_shared_from_this<BlockedClients> {
 
   // On the leader.
   Term term_ SESHAT_GUARDED_BY(mutex_);
+  MonotonicTime checked_at_ SESHAT_GUARDED_BY(mutex_);       // by CheckNodes
   std::uint64_t last_number_ SESHAT_GUARDED_BY(mutex_) = 0;  // nodes_ covers clients up to it
   std::map<NodeId, WaitingNode> nodes_ SESHAT_GUARDED_BY(mutex_);
 };
