@@ -144,7 +144,9 @@ Story* SimClients::ChooseStory(Client& client) {
     return &client.expiry;
   }
   if (options_.contends && random.Chance(3, 4)) {
-    client.pairs.SetFeatureLevel(client.node->cluster()->feature_level);
+    const SimNode& node = *client.node;
+    client.pairs.SetFeatureLevel(node.is_running() ? node.cluster()->feature_level
+                                                   : kFeatureLevelLiveMin);
     if (random.Chance(1, 6)) return &client.pairs;
     client.contention.AllowWrites(MayWrite(client));
     return &client.contention;
