@@ -283,13 +283,13 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
   answer_bytes_ = 0;
 }
 
-// By entry, because replicas end their batches at different entries.
 void DataStateMachine::PinView() {
   const std::uint64_t move = *std::exchange(pins_for_move_, std::nullopt);
   Result<std::unique_ptr<StateView>> view = store_.View(options_.group);
   info_->pinned.Store(view ? std::make_shared<PinnedView>(move, *std::move(view)) : nullptr);
 }
 
+// By entry, because replicas end their batches at different entries.
 void DataStateMachine::CollectEvents(LogIndex index) {
   ClientEvents& events = keyspace_->events();
   if (events.empty()) return;

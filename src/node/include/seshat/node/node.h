@@ -29,8 +29,8 @@ class Node {
   // `on_failure` is called at most once, when the node cannot go on but may still stop in order,
   // such as when its peers refuse it for good, or with kCancelled when an operator has removed it
   // while it ran. It must not call Stop itself. A failing disk does not come this way: it ends the
-  // process (ProcessFatalHandler). Errors: what keeps a node from starting, in words for its
-  // operator: kInvalidArgument,
+  // process (ProcessFatalHandler).
+  // Errors: what keeps a node from starting, in words for its operator: kInvalidArgument,
   //         kFailedPrecondition, kIo, kCorruption.
   static Result<std::unique_ptr<Node>> Start(const NodeConfig& config,
                                              std::function<void(const Error&)> on_failure);
