@@ -117,7 +117,7 @@ inline blocked_with_two_keys() {
   add(DIRECT, 0, B)
 }
 
-// ---- Guards, which are planned ----
+// ---- Guards ----
 
 inline add_guarded(new_kind, read_keys, written_keys) {
   guarded = guarded | BIT(ops);

@@ -6,9 +6,9 @@
 // retry is then like any other operation of a scenario. README.md says what is left out.
 // `scripts/check-model` searches the model right, and with each rule broken in turn.
 //
-// Guards are a planned extension, which Seshat does not have. With them, a node computes a unit of
-// scripts itself, and parks the writes on condition that the keys are unchanged. All that belongs
-// to them is marked "planned", and does nothing in a scenario without `add_guarded`.
+// With guards, a node computes a unit of scripts itself, and parks the writes on condition that the
+// keys are unchanged. Seshat refuses more than the model does: a batch strikes whole bundles that
+// have guards in its slots, and no key is guarded on which a client is blocked.
 
 // The rules that -DBROKEN_RULE=... can break.
 #define NONE 0
@@ -35,7 +35,7 @@
 #define BLOCKED_DEFERRED_BY_PAUSE 21    // nor while a part on its key has paused,
 #define BLOCKED_SEVERAL_DEFERRED 22     // nor while one of its several keys is parked
 #define BLOCKED_RESUMED 23              // deferred clients get their turn when a part is removed
-// The rules of guards, which are planned.
+// The rules of guards.
 #define GUARD_UNCHANGED 24              // a guarded unit is refused if a key has changed,
 #define GUARD_NOT_PARKED 25             // is parked,
 #define GUARD_NOT_LOCKED 26             // or is locked
@@ -94,7 +94,7 @@ byte unit[OPS];       // the commands of its unit
 byte unit_keys[OPS];
 byte commands[OPS];   // of a bundle; of any other operation, itself
 byte transactions;    // commands of an EXEC
-byte guarded;         // planned: commands that their node computes before it parks them
+byte guarded;         // commands that their node computes before it parks them
 
 // In the shards.
 byte parts[SHARDS + 1];          // the bundles that have a part here
@@ -108,7 +108,7 @@ byte overtaken;                  // the slots of the overtaking locks that hold
 byte older[(SHARDS + 1) * OPS];  // by shard and batch: the locks that were there before its own
 byte blocked;                    // the clients that wait
 byte woken;                      // only within a step: those whose turn has come
-byte guards[OPS];                // planned; by command: the parked keys that it guards
+byte guards[OPS];                // by command: the parked keys that it guards
 #define OLDER(s, op) older[(s) * OPS + (op)]
 
 // In shard 1.
@@ -118,7 +118,7 @@ byte open_orders;
 byte ahead[OPS];         // by order: those that were open when it was logged
 byte named[SHARDS + 1];  // the orders that name this shard
 byte order_count;
-byte struck;             // planned: guarded units that may no longer be ordered
+byte struck;             // guarded units that may no longer be ordered
 
 // In the nodes, and on the network.
 #define NEW 0
@@ -294,7 +294,7 @@ inline run_part(orders, s) {
 
 // ---- Bundles (ParkPart in parts.cc, orders.cc and bundle.cc) ----
 
-// Planned: why guards make a shard refuse the unit `op`, which has the keys `set` there.
+// Why guards make a shard refuse the unit `op`, which has the keys `set` there.
 #define GUARDS(op, set, unused) ((guards[op] & (set)) != 0)
 #define IS_STALE(op, set, unused) ((keys[op] & (set) & ~unchanged[op]) != 0)
 #define GUARDS_REFUSE(op, set) \
@@ -377,7 +377,7 @@ inline order(b, silent) {
 proctype bundle_in_shard(byte b, s) {
 end:
   do
-  // Planned: the node reads the keys of its guarded units.
+  // The node reads the keys of its guarded units.
   :: d_step {
        to_fetch[b] & KEYS_IN(s) ->
        printf("shard %d is read for the guarded units of bundle %d\n", s, b);
@@ -561,7 +561,7 @@ inline try_lock(op, s) {
      if
      :: phase[op] == ACTIVE && (chosen || HOLDS(op, touched, 0)) ->
         observe(op, touched);
-        met[op] = met[op] | THOSE(GUARDS, touched & writes[op], 0)  // planned
+        met[op] = met[op] | THOSE(GUARDS, touched & writes[op], 0)
      :: else -> abort_batch(op)
      fi
   fi
@@ -619,7 +619,7 @@ end:
        MAY_DECIDE(op) && !HAS_MISSED_ORDER(op) ->
        printf("shard 1 commits batch %d, and its client is answered\n", op);
        committed = committed | BIT(op);
-       WHEN(!BROKEN(GUARD_STRUCK), struck = struck | met[op]);  // planned
+       WHEN(!BROKEN(GUARD_STRUCK), struck = struck | met[op]);
        answer(op);
        end_batch(op);
        finish(op, 1)

@@ -92,6 +92,8 @@ ServiceOptions OptionsOfService(const SimNodeOptions& node, std::uint64_t start)
   // some while there is no other leader yet, some from the next.
   const bool is_hasty = Random(node.seed - start).Chance(1, 2);
   options.leaderless_wait = std::chrono::milliseconds(is_hasty ? 300 : 2000);
+  // Nearly all keys are hot here, and guards would hardly be used.
+  options.guard_trial_period = std::chrono::milliseconds(is_hasty ? 5 : 100);
   options.leases = node.leases;
   options.proposals_max = ProposalsMax(node);
   options.proposal_bytes_max = ProposalBytesMax(node);

@@ -8,7 +8,8 @@ seshat_layer(apply
     rounds/round_reads.cc script_leases.cc user_digests.cc
     waiting/wait_conditions.cc waiting/wait_queues.cc waiting/waiting_clients.cc
     atomic_exec.cc command_read_ahead.cc import_fence.cc pipelined_commands.cc
-    bundles/bundled_commands.cc bundles/orders.cc bundles/parts.cc census/census_read.cc
+    bundles/bundled_commands.cc bundles/guards.cc bundles/orders.cc bundles/parts.cc
+    census/census_read.cc
     moves/foreign_listing.cc moves/slot_sweep.cc
   PUBLIC seshat::commands
   PRIVATE seshat::proto seshat::rdb fmt::fmt PkgConfig::xxhash

@@ -1,6 +1,7 @@
 #include "seshat/apply/gathered_rows.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "command_runs.h"
 #include "seshat/keyspace/command_stops.h"
@@ -44,6 +45,14 @@ v1::FetchRequest RequestFor(std::string_view row_key, std::uint64_t first_page =
 void GatheredRows::Stop(GatheringStop stop) {
   stop_ = std::move(stop);
   throw Interrupted{TurnedAway::kElsewhere};
+}
+
+void GatheredRows::RequireLocks() {
+  if (options_.is_guarded) Stop({GatheringStop::Kind::kNeedsLocks});
+}
+
+void GatheredRows::Guard(std::string_view row_key, std::string_view stored_root) {
+  if (options_.is_guarded && !guards_.AddRoot(row_key, stored_root)) RequireLocks();
 }
 
 // --- Shards.
@@ -129,6 +138,7 @@ GatheredRows::Shard& GatheredRows::Use(SlotRange slots) {
 
 void GatheredRows::Require(const CommandScope& scope) {
   const bool is_all = scope.slots.IsAll();
+  if (is_all) RequireLocks();
   for (const SlotRange& range : scope.slots) {
     for (Slot first = range.first; first <= range.last;) {
       const SlotRange part = RangeFrom(first, range.last);
@@ -142,6 +152,7 @@ void GatheredRows::Require(const CommandScope& scope) {
 }
 
 void GatheredRows::CheckReads() {
+  RequireLocks();
   for (auto& [id, shard] : shards_) {
     const bool is_held = shard.held != nullptr && shard.held->Contains(shard.reads.slots);
     if (is_held || shard.applied == nullptr) continue;
@@ -168,7 +179,13 @@ std::string GatheredRows::Read(std::string_view row_key) {
   // Page 0 is each shard's own digest.
   const bool is_stored = KindOf(row_key) == RowKind::kPage && PageOfRow(row_key) > 0 &&
                          TreeOfRow(row_key) <= trees_.size();
-  return is_stored ? ReadPage(TreeOfRow(row_key), PageOfRow(row_key)) : std::string();
+  if (!is_stored) return {};
+  std::string page = ReadPage(TreeOfRow(row_key), PageOfRow(row_key));
+  if (options_.is_guarded &&
+      !guards_.AddPage(TreeOf(TreeOfRow(row_key)).root_key, PageOfRow(row_key), page)) {
+    RequireLocks();
+  }
+  return page;
 }
 
 std::string GatheredRows::ReadRoot(std::string_view row_key) {
@@ -186,6 +203,7 @@ std::string GatheredRows::ReadRoot(std::string_view row_key) {
     row = std::move(root.row);
     if (HasOtherRows(row)) row = Keep(row_key, std::move(row), root.since);
   }
+  if (!HasOtherRows(row)) Guard(row_key, row);  // else Keep has done so
   has_ttls_ = has_ttls_ || (!row.empty() && ReadHead(row).NextChange() != UnixMillis());
   if (shard.applied->shard.foreign.Contains(slot))
     Stop({GatheringStop::Kind::kShardFailed, shard.id});
@@ -217,6 +235,7 @@ std::string GatheredRows::ReadMembers(std::string_view row_key) {
 const std::string& GatheredRows::Keep(std::string_view row_key, std::string row, LogIndex since) {
   const auto [root, is_new] = roots_.try_emplace(std::string(row_key), Root{std::move(row), since});
   std::string& kept = root->second.row;
+  if (is_new) Guard(row_key, kept);
   ValueHead head = is_new && !kept.empty() ? ReadHead(kept) : ValueHead();
   if (head.tree == 0) return kept;
   trees_.push_back({.root_key = root->first, .number = head.tree, .last_page = head.last_page});
@@ -251,6 +270,7 @@ std::string GatheredRows::ReadPage(std::uint64_t tree, std::uint64_t number) {
 }
 
 void GatheredRows::ScanPages(std::uint64_t tree, std::uint64_t first_page, const VisitPage& visit) {
+  RequireLocks();
   const Tree source = TreeOf(tree);
   Shard& shard = ShardAt(access_.ShardOf(SlotOfRow(source.root_key)));
   if (shard.changes != nullptr) {
@@ -281,6 +301,7 @@ void GatheredRows::Scan(std::string_view first, std::string_view end, const Visi
     });
   }
   if (KindOf(first) != RowKind::kValue) return;
+  RequireLocks();
   // Transaction::ScanKeys ends at the beginning of a slot.
   const Slot last = SlotOfRow(end).Previous();
   for (Slot slot = SlotOfRow(first); slot <= last;) {
@@ -395,7 +416,8 @@ bool GatheredRows::Note(Shard& shard, const v1::FetchReply& reply) {
   return true;
 }
 
-void GatheredRows::ReadAhead::Ask(v1::FetchRequest& request) const {
+void GatheredRows::ReadAhead::Ask(v1::FetchRequest& request) {
+  first = request.roots_size();
   std::size_t bytes = 0;
   for (auto key = expected.begin(); key != expected.end() && bytes < kAskedKeyBytesMax; ++key) {
     v1::RootRequest& root = *request.add_roots();
@@ -404,11 +426,12 @@ void GatheredRows::ReadAhead::Ask(v1::FetchRequest& request) const {
     bytes += key->size();
     if (request.roots_size() >= kAskedKeysMax) break;
   }
+  end = request.roots_size();
 }
 
 void GatheredRows::ReadAhead::Take(const v1::FetchReply& reply) {
   fetched.clear();
-  for (const v1::Root& root : reply.roots()) {
+  for (const v1::Root& root : reply.roots() | std::views::take(end) | std::views::drop(first)) {
     fetched.try_emplace(root.row_key(), Root{root.row(), LogIndex(reply.index())});
     if (!expected.empty()) expected.pop_front();
   }
@@ -422,8 +445,8 @@ void GatheredRows::Expect(int database, std::span<const std::string_view> keys) 
   }
 }
 
-void GatheredRows::AskAhead(FetchRequests& requests) const {
-  for (const auto& [shard, ahead] : ahead_) ahead.Ask(requests[shard]);
+void GatheredRows::AskAhead(FetchRequests& requests) {
+  for (auto& [shard, ahead] : ahead_) ahead.Ask(requests[shard]);
 }
 
 bool GatheredRows::Add(GroupId shard, const v1::FetchReply& reply) {

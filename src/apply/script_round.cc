@@ -264,6 +264,12 @@ void ScriptRound::InterruptIfAbandoned() {
   if (is_abandoned()) interruption_ = TurnedAway::kNotYet;
 }
 
+void ScriptRound::NoteCommand(const CommandSpec& spec) {
+  if (is_early()) reads_->AddCommand(spec);
+  // The shards give the writes of a guarded run revisions of their own.
+  if (is_guarded() && ShowsRevisions(spec)) std::ignore = CheckReads();
+}
+
 template <typename... Command>
 void ScriptRound::InterruptIfParked(const Command&... command) {
   const SharedList<ParkedPart>& parts = rows_.applied().shard.parts;
@@ -354,9 +360,9 @@ Result<Reply> ScriptRound::RunWithin(const Scope& scope, const Function& run) {
 Result<Reply> ScriptRound::Run(std::string_view encoded) {
   DataCommand command;
   SESHAT_TRY(DecodeDataCommand(encoded, command));
-  if (is_early()) {
+  if (is_early() || is_guarded()) {
     ForEachCommand(command, DataCommandTable(),
-                   [&](const CommandSpec& spec, const DataCommand&) { reads_->AddCommand(spec); });
+                   [&](const CommandSpec& spec, const DataCommand&) { NoteCommand(spec); });
   }
   if (command.kind == DataCommand::Kind::kClient) {
     const auto spec = DataCommandTable().Resolve(command.arguments, level());
@@ -433,7 +439,7 @@ void ScriptRound::ListReads(const CommandSpec& spec, Arguments arguments) {
 
 Result<Reply> ScriptRound::Call(const CommandSpec& spec, int database, Arguments arguments) {
   if (spec.IsWrite()) return Run(EncodeClientCommand(database, arguments));
-  if (is_early()) reads_->AddCommand(spec);
+  NoteCommand(spec);
   reads_keys_ = level() < kFeatureLevelKeptReplies;
   if (read_keys_) ListReads(spec, arguments);
   // Across shards a key that is due is removed: by its own shard's clock it may not be due yet.

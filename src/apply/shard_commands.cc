@@ -96,6 +96,8 @@ bool MayDecide(Keyspace& rows, const TransactionId& id, const v1::Decision& deci
 
 Reply Decide(Transaction& txn, const TransactionId& id, v1::Decision& decision) {
   for (const v1::ShardWrite& write : decision.writes()) CheckWrite(write);
+  for (const v1::TransactionId& bundle : decision.struck())
+    RequireSound(IsBundle(FromProto(bundle)));
   Keyspace& rows = txn.rows();
   if (!MayDecide(rows, id, decision)) return Accepted(false);
   v1::ShardWrite own;
@@ -120,6 +122,8 @@ Reply Decide(Transaction& txn, const TransactionId& id, v1::Decision& decision) 
   for (const v1::TransactionId& earlier : decision.delivered()) {
     ForgetDecision(rows, FromProto(earlier));
   }
+  for (const v1::TransactionId& bundle : decision.struck())
+    DecideBundle(txn, FromProto(bundle), {});
   if (!own.flushed().empty()) rows.NoteFlush();
   ApplyWrite(txn, own);
   if (!for_others.writes().empty()) {

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "seshat/apply/data_command.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/value.h"
 #include "seshat/v1/shard.pb.h"
@@ -29,6 +30,14 @@ void AddPage(v1::Root& root, std::string_view page_row_key, std::string_view byt
   v1::TreePage& page = *root.add_pages();
   page.set_number(PageOfRow(page_row_key));
   page.set_row(std::string(bytes));
+}
+
+v1::WatchedKey ToProto(const WatchedKey& watched) {
+  v1::WatchedKey message;
+  message.set_key(std::string(watched.key));
+  message.set_revision(watched.revision.value());
+  message.set_database(static_cast<std::uint32_t>(watched.database));
+  return message;
 }
 
 v1::ReadSet ToProto(const ReadSet& reads) {

@@ -113,6 +113,16 @@ void CheckWatched(Transaction& txn, const v1::FetchRequest& request, v1::FetchRe
   }
 }
 
+// The holder of the lock may change rows that the guards of these bundles rely on.
+void NameOvertaken(const ShardState& shard, const SlotLock& lock, v1::FetchReply& reply) {
+  const auto is_locked = [&](KeyMark key) { return lock.scope.slots.Contains(SlotOfMark(key)); };
+  for (const ParkedPart& part : shard.parts) {
+    if (std::ranges::any_of(part.exclusive_keys, is_locked)) {
+      *reply.add_overtaken() = ToProto(part.bundle);
+    }
+  }
+}
+
 Reply Fetch(Transaction& txn, Arguments args) {
   const auto request = Parsed<v1::FetchRequest>(args[1]);
   txn.LoadApplied();
@@ -144,6 +154,10 @@ Reply Fetch(Transaction& txn, Arguments args) {
   reply.set_foreign_slots(applied.shard.foreign.Encode());
   reply.set_locked_slots(applied.shard.LockedByOthers(id).Encode());
   reply.set_has_parts(!applied.shard.parts.empty());
+  if (request.has_id()) NameOvertaken(applied.shard, *applied.shard.LockOf(id), reply);
+  if (!applied.clock_shift && txn.rows().AtLevel(kFeatureLevelKeptReplies)) {
+    reply.set_clock_correction(applied.clock_correction);
+  }
   reply.set_index(applied.index.value());
   reply.set_revision(applied.revision.value());
   reply.set_time_ms(std::max(txn.now(), applied.clock).value);

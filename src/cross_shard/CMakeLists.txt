@@ -2,7 +2,8 @@ seshat_layer(cross_shard
   SOURCES
     batch.cc batch_run.cc bundle.cc bundle_calls.cc bundler.cc census_walk.cc clock_upkeep.cc
     coordinator.cc fan_out_stage.cc
-    gathered_writes.cc key_scanner.cc obstacles.cc routing_stage.cc scattered_reads.cc
+    gathered_writes.cc guarded_round.cc guarded_runner.cc
+    key_scanner.cc obstacles.cc routing_stage.cc scattered_reads.cc
     shard_preload.cc shard_reader.cc shard_transaction.cc shard_upkeep.cc shard_views.cc
     slot_mover.cc spanning_read_stage.cc waiting_task.cc
   PUBLIC
@@ -10,7 +11,6 @@ seshat_layer(cross_shard
   PRIVATE
     fmt::fmt
   TESTS
-    batches_test.cc bundles_test.cc chunk_window_test.cc move_clocks_test.cc script_leases_test.cc
-    shards_test.cc
-    spanning_reads_test.cc
+    batches_test.cc bundles_test.cc chunk_window_test.cc guards_test.cc move_clocks_test.cc
+    script_leases_test.cc shards_test.cc spanning_reads_test.cc
   TEST_LIBRARIES seshat_test_node seshat_test_shard)

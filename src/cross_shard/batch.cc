@@ -156,40 +156,13 @@ Future<CallStatus> Batch::Prepare(bool is_first) {
   run_.emplace(calls_.env(), *scripts_, *reader_,
                GatheredRows::Options{.holder = transaction_->id(), .held = transaction_->scopes()});
   FetchRequests requests;
-  std::map<GroupId, std::vector<BatchCommand*>> watchers;  // one for each watched key
   if (transaction_->scopes().empty()) {  // the replicas catch up, and tell the time
     for (const auto& [group, scope] : reader_->table().Split(DeclaredScope())) requests[group];
   }
-  const bool has_all_replicas = reader_->HasAllReplicas();
-  for (BatchCommand* command : commands_) {
-    if (is_first) command->has_changed_watch = false;
-    if (command->verdict) continue;
-    if (!has_all_replicas) {
-      ForEachCommand(command->decoded, calls_.env().commands,
-                     [&](const CommandSpec& spec, const DataCommand& one) {
-                       run_->rows().Expect(one.database, KeysOf(spec, one.arguments));
-                     });
-    }
-    if (!is_first) continue;
-    for (const WatchedKey& key : command->decoded.watched) {
-      const GroupId group = reader_->ShardOf(SlotOf(key.key));
-      watchers[group].push_back(command);
-      v1::WatchedKey& watched = *requests[group].add_watched();
-      watched.set_key(std::string(key.key));
-      watched.set_revision(key.revision.value());
-      watched.set_database(static_cast<std::uint32_t>(key.database));
-    }
-  }
-  run_->rows().AskAhead(requests);
+  run_->Ask(commands_, /*checks_watches=*/is_first, requests);
   SESHAT_CO_TRY_RESULT(co_await Fetch(std::move(requests)));
   for (const auto& [group, fetched] : transaction_->fetched()) {
-    if (!run_->rows().Add(group, fetched))
-      co_return CallUnavailable("another node's rows are malformed");
-    reader_->NoteTime(group, {fetched.time_ms()});
-    const std::vector<BatchCommand*>& commands = watchers[group];
-    for (std::uint32_t i = 0; i < commands.size(); ++i) {
-      commands[i]->has_changed_watch |= std::ranges::binary_search(fetched.changed_watches(), i);
-    }
+    if (!run_->Take(group, fetched)) co_return CallUnavailable("another node's rows are malformed");
   }
   co_return CallStatus();
 }

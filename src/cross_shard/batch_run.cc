@@ -6,9 +6,13 @@
 #include <vector>
 
 #include "seshat/apply/command_read_ahead.h"
+#include "seshat/apply/command_scope.h"
+#include "seshat/apply/pipelined_commands.h"
 #include "seshat/apply/script_leases.h"
+#include "seshat/base/check.h"
 #include "seshat/base/try.h"
 #include "seshat/resp/outcome_replies.h"
+#include "seshat/routing/space_check.h"
 
 namespace seshat {
 namespace {
@@ -21,6 +25,57 @@ constexpr std::uint64_t kGuestBudgetBytes = 16 << 20;
 constexpr std::uint64_t kDefaultBudgetBytes = 8 * kTransactionBytesMax;
 
 }  // namespace
+
+bool Decode(BatchCommand& command, const CommandTable& table) {
+  SESHAT_CHECK_MSG(DecodeDataCommand(command.bytes, command.decoded),
+                   "it was checked when it came");
+  command.scope = ScopeOf(command.decoded, table);
+  const CommandOrigin& origin = command.decoded.origin;
+  command.may_block = origin.node != 0 && command.decoded.kind == DataCommand::Kind::kClient &&
+                      DataCommandTable().Resolve(command.decoded.arguments);
+  bool may_write = origin.runs_scripts || origin.is_bounded;
+  ForEachCommand(command.decoded, table, [&](const CommandSpec& spec, const DataCommand& /*one*/) {
+    may_write = may_write || spec.IsWrite();
+    command.needs_space = command.needs_space || NeedsSpace(spec);
+  });
+  if (may_write) return true;
+  ForEachCommand(command.decoded, DataCommandTable(),
+                 [&](const CommandSpec& spec, const DataCommand& /*one*/) {
+                   may_write = may_write || spec.full_name == kLoggedMessage;
+                 });
+  return may_write;
+}
+
+void BatchRun::Ask(std::span<BatchCommand* const> commands, bool checks_watches,
+                   FetchRequests& requests) {
+  const bool has_all_replicas = reader_.HasAllReplicas();
+  for (BatchCommand* command : commands) {
+    if (checks_watches) command->has_changed_watch = false;
+    if (command->verdict) continue;
+    if (!has_all_replicas) {
+      ForEachCommand(command->decoded, env_.commands,
+                     [&](const CommandSpec& spec, const DataCommand& one) {
+                       rows_.Expect(one.database, KeysOf(spec, one.arguments));
+                     });
+    }
+    if (!checks_watches) continue;
+    for (const WatchedKey& key : command->decoded.watched) {
+      const GroupId shard = reader_.ShardOf(SlotOf(key.key));
+      watchers_[shard].emplace(requests[shard].watched_size(), command);
+      *requests[shard].add_watched() = ToProto(key);
+    }
+  }
+  rows_.AskAhead(requests);
+}
+
+bool BatchRun::Take(GroupId shard, const v1::FetchReply& reply) {
+  if (!rows_.Add(shard, reply)) return false;
+  reader_.NoteTime(shard, {reply.time_ms()});
+  for (const auto& [position, command] : watchers_[shard]) {
+    command->has_changed_watch |= std::ranges::binary_search(reply.changed_watches(), position);
+  }
+  return true;
+}
 
 Result<BatchRun::End> BatchRun::Run(std::span<BatchCommand* const> commands,
                                     const AvoidedSlots& avoided) {

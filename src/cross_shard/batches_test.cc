@@ -10,8 +10,22 @@
 namespace seshat {
 namespace {
 
+// As while most stages conflict.
+struct NoGuards final : GuardedCommands {
+  bool IsOpen() const override { return false; }
+  void Submit(std::vector<std::string>, std::size_t, bool,
+              UniqueFunction<void(UnitOutcome)>) override {
+    ADD_FAILURE();
+  }
+};
+
 class BatchesTest : public ShardsTest {
  protected:
+  BatchesTest() {
+    static NoGuards closed;
+    node_.service().subsystems().routing->guarded = &closed;
+  }
+
   // Sends each request from a client of its own while an earlier batch waits, so that they share
   // the next one.
   std::vector<std::string> Together(const std::vector<std::vector<Words>>& requests) {

@@ -1,12 +1,10 @@
 #include "seshat/cross_shard/bundle.h"
 
 #include <algorithm>
-#include <chrono>
 #include <utility>
 
 #include "bundle_calls.h"
 #include "seshat/base/wire_format.h"
-#include "seshat/cluster/clock_skew.h"
 #include "seshat/cross_shard/shard_transaction.h"
 #include "seshat/resp/outcome_replies.h"
 
@@ -73,9 +71,7 @@ Future<std::map<GroupId, CallFailure>> Bundle::Park(MonotonicTime until, Bundle*
   if (const auto home = calls_.routing().router.FindReplica(kFirstDataGroup).group) {
     times_.push_back(home->CurrentStamp());
   }
-  const auto [behind, ahead] = std::ranges::minmax(times_);
-  const std::int64_t elapsed_ms = (calls_.Now() - begun_at) / std::chrono::milliseconds(1);
-  if (ahead.value - behind.value > kClockSkewMsMax + elapsed_ms) EndAll({.is_refused = true});
+  if (!ClocksAgree(times_, calls_.Now() - begun_at)) EndAll({.is_refused = true});
   co_return failures;
 }
 
@@ -86,7 +82,9 @@ void Bundle::TakeParkReply(const v1::ParkReply& parked, const Part& part) {
   clock_correction_ = parked.clock_correction();
   times_.push_back({parked.time_ms()});
   for (const auto& [unit, share] : part.shares) {
-    if (std::ranges::binary_search(parked.refused(), unit)) End(units_[unit], {.is_refused = true});
+    if (!std::ranges::binary_search(parked.refused(), unit)) continue;
+    End(units_[unit],
+        {.is_refused = true, .is_contended = std::ranges::binary_search(parked.contended(), unit)});
   }
   for (const v1::ParkReply::Room& room : parked.rooms()) {
     BundledUnit& unit = units_[std::min<std::size_t>(room.unit(), units_.size() - 1)];
@@ -123,7 +121,9 @@ Future<bool> Bundle::Order(std::vector<TransactionId> closed) {
                                           : ReasonOf(reply.error().reply))});
     parts_.clear();  // ShardUpkeep finds out
   } else {
-    EndAll(reply ? UnitOutcome{.is_refused = true} : UnitOutcome{.error = reply.error().reply});
+    // Most likely a batch has struck it.
+    EndAll(reply ? UnitOutcome{.is_refused = true, .is_contended = true}
+                 : UnitOutcome{.error = reply.error().reply});
     DropParts();
   }
   co_return reply.has_value();
@@ -144,9 +144,10 @@ Future<bool> Bundle::Run() {
 }
 
 Future<bool> Bundle::RunPart(GroupId shard) {
+  const auto shares = parts_.at(shard).shares;  // the next bundle's Park may remove the part
   const CallResult<Reply> reply = co_await RunOrders(calls_, id_, shard, open_orders_);
   std::string_view rest = reply ? std::string_view(reply->text) : "";
-  for (const auto& [index, share] : parts_.at(shard).shares) {
+  for (const auto& [index, share] : shares) {
     if (std::ranges::binary_search(order_.left_out, index)) continue;
     BundledUnit& unit = units_[index];
     const std::string_view from = rest;

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <utility>
 
+#include "seshat/cluster/clock_skew.h"
 #include "seshat/cross_shard/shard_transaction.h"
 #include "seshat/resp/outcome_replies.h"
 
@@ -26,6 +27,11 @@ Future<CallResult<Reply>> RepeatRun(ShardCalls calls, GroupId shard, v1::ShardSt
 }
 
 }  // namespace
+
+bool ClocksAgree(std::span<const UnixMillis> times, Duration elapsed) {
+  const auto [behind, ahead] = std::ranges::minmax(times);
+  return ahead.value - behind.value <= kClockSkewMsMax + (elapsed / std::chrono::milliseconds(1));
+}
 
 Future<CallResult<Reply>> Persist(ShardCalls calls, GroupId shard, v1::ShardStep step) {
   for (bool may_be_applied = false;; may_be_applied = true) {

@@ -9,6 +9,9 @@
 
 namespace seshat {
 
+// Of shards that have told their time within `elapsed`. Pre: there is one.
+bool ClocksAgree(std::span<const UnixMillis> times, Duration elapsed);
+
 // Sends a step that may be repeated, for as long as its shard has a leader.
 Future<CallResult<Reply>> Persist(ShardCalls calls, GroupId shard, v1::ShardStep step);
 

@@ -9,11 +9,12 @@
 namespace seshat {
 namespace {
 
-// A bundle takes no further unit once it has so many.
-constexpr std::size_t kBundlePiecesTarget = 8192;
+// A bundle takes no further unit once it has so much.
+constexpr std::size_t kBundleWeightTarget = 8192;
 constexpr std::size_t kBundleBytesTarget = 4 << 20;
 // Well below the age at which ShardUpkeep asks about an order.
 constexpr Duration kCloseDelay = std::chrono::milliseconds(100);
+constexpr Duration kRunDelayMax = std::chrono::milliseconds(100);
 
 }  // namespace
 
@@ -35,10 +36,22 @@ void Bundler::Submit(std::shared_ptr<const Unit> unit, std::size_t room, bool aw
   });
 }
 
+void Bundler::ExpectUnits(bool are_expected) {
+  if (std::exchange(expects_units_, are_expected) == are_expected) return;
+  if (!are_expected) return Wake();
+  if (unrun_ != nullptr) RunSoon();
+}
+
+Future<CallStatus> Bundler::RunAnswered() {
+  if (unrun_ != nullptr) co_return co_await Run(std::move(unrun_));
+  if (const std::shared_ptr<Bundle> running = answered_.lock()) co_await running->Run();
+  co_return CallStatus();
+}
+
 void Bundler::Wake() {
   if (is_serving_ || delay_.IsActive(calls_.Now())) return;
   if (queue_.empty()) {
-    if (unrun_ != nullptr) Run(std::move(unrun_));
+    if (unrun_ != nullptr && !expects_units_) Run(std::move(unrun_));
     return;
   }
   is_serving_ = true;
@@ -76,19 +89,17 @@ std::vector<BundledUnit> Bundler::TakeUnits() {
     return obstacles_->IsDown(share.shard, share.grows);
   };
   std::vector<BundledUnit> units;
-  std::size_t pieces = 0;
+  std::size_t weight = 0;
   std::size_t bytes = 0;
-  for (; !queue_.empty() && pieces < kBundlePiecesTarget && bytes < kBundleBytesTarget;
+  for (; !queue_.empty() && weight < kBundleWeightTarget && bytes < kBundleBytesTarget;
        queue_.pop_front()) {
     BundledUnit& next = queue_.front();
     if (!can_order || std::ranges::any_of(next.unit->shares(), is_down)) {
       next.done({.is_refused = true});
       continue;
     }
-    for (const Unit::Share& share : next.unit->shares()) {
-      pieces += share.piece_count;
-      bytes += share.pieces.size();
-    }
+    weight += next.unit->weight();
+    for (const Unit::Share& share : next.unit->shares()) bytes += share.pieces.size();
     units.push_back(std::move(next));
   }
   return units;
@@ -115,7 +126,8 @@ Future<CallStatus> Bundler::Send(std::vector<BundledUnit> units) {
     for (const TransactionId& id : closed) CloseLater(id);
   }
   if (bundle->may_run_later() && unrun_ == nullptr) {
-    unrun_ = bundle;
+    answered_ = unrun_ = bundle;
+    if (expects_units_) RunSoon();
     Wake();  // if this bundle was so slow that Serve has gone on without it
   } else {
     std::ignore = co_await Run(bundle);
@@ -128,6 +140,13 @@ Future<CallStatus> Bundler::Run(std::shared_ptr<Bundle> bundle) {
   const bool has_run = co_await bundle->Run();
   has_run ? CloseLater(bundle->id()) : End({bundle->id()});
   co_return CallStatus();
+}
+
+void Bundler::RunSoon() {
+  calls_.lane().PushAt(calls_.Now() + kRunDelayMax, [weak = weak_from_this(), id = unrun_->id()] {
+    const std::shared_ptr<Bundler> self = weak.lock();
+    if (self && self->unrun_ && self->unrun_->id() == id) self->Run(std::move(self->unrun_));
+  });
 }
 
 void Bundler::CloseLater(const TransactionId& bundle) {

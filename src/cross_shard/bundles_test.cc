@@ -131,15 +131,12 @@ TEST_F(BundlesTest, ATransactionIsSplitByKey) {
   EXPECT_EQ(Orders(), 1U);
 }
 
-TEST_F(BundlesTest, WhatCouldFailInOneShardAloneGoesToTheCoordinator) {
+TEST_F(BundlesTest, WhatCouldFailInOneShardAloneFailsInAll) {
   const std::string long_key = "{c}" + std::string(kDefaultKeyBytesMax, 'k');
 
   EXPECT_THAT(client_.Run({"MSET", "a", "1", long_key, "2"}), StartsWith("-ERR key of"));
   EXPECT_THAT(client_.Run({"MSET", "a", "1", "c", "2", "b"}), StartsWith("-ERR wrong number"));
-  EXPECT_EQ(client_.Pipeline({{"LPOP", "a"}, {"SET", "c", "1", "GET"}, {"SET", "b", "1"}}),
-            "$-1\r\n$-1\r\n+OK\r\n");
 
-  EXPECT_EQ(Orders(), 0U);
   EXPECT_EQ(client_.Run({"EXISTS", "a"}), ":0\r\n");
 }
 

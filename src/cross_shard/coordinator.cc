@@ -4,9 +4,6 @@
 #include <chrono>
 #include <utility>
 
-#include "seshat/apply/command_scope.h"
-#include "seshat/apply/pipelined_commands.h"
-#include "seshat/base/check.h"
 #include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/leader_client.h"
 #include "seshat/routing/space_check.h"
@@ -18,27 +15,6 @@ constexpr std::size_t kBatchCommandsMax = 2048;
 constexpr std::size_t kBatchRequestBytesMax = 4 << 20;
 // Well below the age at which ShardUpkeep delivers a decision again.
 constexpr Duration kTimerInterval = std::chrono::milliseconds(25);
-
-// Returns whether the command may write, publish, or stop its pipeline.
-bool Decode(BatchCommand& command, const CommandTable& table) {
-  SESHAT_CHECK_MSG(DecodeDataCommand(command.bytes, command.decoded),
-                   "it was checked when it came");
-  command.scope = ScopeOf(command.decoded, table);
-  const CommandOrigin& origin = command.decoded.origin;
-  command.may_block = origin.node != 0 && command.decoded.kind == DataCommand::Kind::kClient &&
-                      DataCommandTable().Resolve(command.decoded.arguments);
-  bool may_write = origin.runs_scripts || origin.is_bounded;
-  ForEachCommand(command.decoded, table, [&](const CommandSpec& spec, const DataCommand& /*one*/) {
-    may_write = may_write || spec.IsWrite();
-    command.needs_space = command.needs_space || NeedsSpace(spec);
-  });
-  if (may_write) return true;
-  ForEachCommand(command.decoded, DataCommandTable(),
-                 [&](const CommandSpec& spec, const DataCommand& /*one*/) {
-                   may_write = may_write || spec.full_name == kLoggedMessage;
-                 });
-  return may_write;
-}
 
 CommandOutcome Unavailable(std::string why) {
   return CommandOutcome::NotApplied(Error(ErrorCode::kUnavailable, std::move(why)), kNoNode);

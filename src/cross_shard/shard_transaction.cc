@@ -208,6 +208,7 @@ CallStatus ShardTransaction::TakeFetched(GroupId group, CallResult<Reply> reply)
                                              : std::nullopt;
   if (!foreign)
     return Fail(group, CallUnavailable("another node's answer does not decode").error());
+  for (const v1::TransactionId& bundle : fetched.overtaken()) overtaken_.insert(FromProto(bundle));
   const auto scope = scopes_.find(group);
   if (scope == scopes_.end() || !foreign->Overlaps(scope->second.slots)) return {};
   return Fail(group, CallTurnedAway(TurnedAway::kElsewhere).error());
@@ -231,6 +232,8 @@ Future<CallResult<std::uint64_t>> ShardTransaction::Stage(GroupId group, v1::Sta
 Future<CallStatus> ShardTransaction::Decide(v1::Decision decision) {
   v1::ShardStep step = StepOf(id_);
   if (orders_) decision.set_order_count(orders_->count);
+  if (decision.writes().empty()) overtaken_.clear();
+  for (const TransactionId& bundle : overtaken_) *decision.add_struck() = ToProto(bundle);
   *step.mutable_decide() = std::move(decision);
   CallResult<Reply> reply = co_await calls_.Step(id_.home, step);
   // It may be decided. The leaders find that out; nobody else may unlock any more.

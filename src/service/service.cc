@@ -20,6 +20,7 @@
 #include "seshat/cluster/system_state_machine.h"
 #include "seshat/cross_shard/bundler.h"
 #include "seshat/cross_shard/coordinator.h"
+#include "seshat/cross_shard/guarded_runner.h"
 #include "seshat/cross_shard/key_scanner.h"
 #include "seshat/cross_shard/shard_transaction.h"
 #include "seshat/cross_shard/shard_upkeep.h"
@@ -139,6 +140,8 @@ Service::Service(const ServiceOptions& options, const ServicePorts& ports) {
   routing->coordinator = coordinator_.get();
   bundler_ = std::make_shared<Bundler>(ShardCalls(routing, peers));
   routing->bundler = bundler_.get();
+  guarded_ = std::make_shared<GuardedRunner>(ShardCalls(routing, peers), node_->scripts, bundler_);
+  routing->guarded = guarded_.get();
   upkeep_ = std::make_shared<ShardUpkeep>(ShardCalls(routing, background));
   scanner_ = std::make_shared<KeyScanner>(ShardCalls(routing, background));
   credentials_ = std::make_shared<CredentialSync>(ShardCalls(routing, peers));

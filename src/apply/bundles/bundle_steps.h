@@ -6,10 +6,17 @@
 // because any node's step may run it.
 #pragma once
 
+#include <vector>
+
+#include "seshat/apply/data_command.h"
 #include "seshat/keyspace/transaction.h"
 #include "seshat/v1/shard.pb.h"
 
 namespace seshat {
+
+inline bool IsBundle(const TransactionId& id) {
+  return id.session != 0 && (id.session & kClientSession) == 0;
+}
 
 // --- In every shard (parts.cc).
 
@@ -27,6 +34,18 @@ enum class RunEnd {
 RunEnd RunParts(Transaction& txn, const v1::ShardStep& step);
 // The step `run`.
 Reply RunPartsAndReply(Transaction& txn, const TransactionId& bundle, const v1::ShardStep& step);
+
+// --- The share of a unit that its node has run (guards.cc).
+
+// Ascending. Throws an error reply if the message is malformed.
+std::vector<KeyMark> GuardedKeys(const v1::GuardedWrite& guarded);
+enum class GuardCheck {
+  kCurrent,
+  kStale,
+  kAwaited,  // a client is blocked on one of the keys
+};
+GuardCheck CheckGuards(Transaction& txn, const v1::GuardedWrite& guarded);
+void ApplyGuardedWrite(Transaction& txn, v1::ShardWrite& write);
 
 // --- In shard 1 (orders.cc).
 

@@ -11,6 +11,7 @@
 #include "seshat/base/integer_text.h"
 #include "seshat/base/wire_format.h"
 #include "seshat/keyspace/command_stops.h"
+#include "seshat/v1/shard.pb.h"
 
 namespace seshat {
 namespace {
@@ -166,6 +167,16 @@ void Unit::AddPiece(GroupId shard, std::string_view bytes, bool is_whole, bool g
   ++share->piece_count;
   share->grows = share->grows || grows;
   share_of_piece_.push_back(static_cast<std::uint16_t>(share - shares_.begin()));
+}
+
+void Unit::SetGuarded(const std::map<GroupId, v1::GuardedWrite>& writes, std::size_t weight,
+                      bool grows) {
+  guard_weight_ = weight;
+  for (const auto& [shard, write] : writes) {
+    Share& share = shares_.emplace_back(Share{.shard = shard, .piece_count = 1, .grows = grows});
+    share.pieces.push_back(static_cast<char>(PieceKind::kGuarded));
+    AppendWithLength(share.pieces, write.SerializeAsString());
+  }
 }
 
 // Throws StoreFailure.

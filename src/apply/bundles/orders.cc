@@ -47,7 +47,7 @@ Reply Decide(Transaction& txn, const TransactionId& bundle, const v1::ShardStep&
 
 Reply DecideBundle(Transaction& txn, const TransactionId& bundle, const v1::ShardStep& step) {
   const ShardState& shard = txn.rows().applied().shard;
-  RequireSound(bundle.session != 0 && (bundle.session & kClientSession) == 0);
+  RequireSound(IsBundle(bundle));
   // An order stays open while one of its shards is down, which may outlast the session.
   if (!std::ranges::contains(shard.orders, bundle, &BundleOrder::bundle)) {
     if (Reply decision = Decide(txn, bundle, step); decision != Accepted(true)) return decision;

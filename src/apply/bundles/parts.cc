@@ -74,13 +74,18 @@ class PartBuilder {
     const std::size_t keys = part_.keys.size();
     const std::size_t exclusive_keys = part_.exclusive_keys.size();
     room_ = 0;
+    is_contended_ = false;
     if (std::ranges::all_of(pieces, std::bind_front(&PartBuilder::AddPiece, this))) return room_;
     part_.keys.resize(keys);
     part_.exclusive_keys.resize(exclusive_keys);
     return std::nullopt;
   }
 
+  // Of the unit that was refused last: it has only met another one on a key.
+  bool is_contended() const { return is_contended_; }
+
   ParkedPart Take() && {
+    std::ranges::sort(part_.exclusive_keys);
     std::ranges::sort(part_.keys);
     part_.keys.erase(std::ranges::unique(part_.keys).begin(), part_.keys.end());
     return std::move(part_);
@@ -88,6 +93,8 @@ class PartBuilder {
 
  private:
   bool AddPiece(const Piece& piece) {
+    if (piece.kind == PieceKind::kGuarded)
+      return AddGuarded(Parsed<v1::GuardedWrite>(piece.command));
     RequireSound(DecodeDataCommand(piece.command, command_).has_value());
     const bool is_large = piece.command.size() > kSharedWriteBytesMax;
     if (command_.kind != DataCommand::Kind::kTransaction) return AddCommand(command_, is_large);
@@ -97,6 +104,20 @@ class PartBuilder {
       RequireSound(DecodeDataCommand(bytes, inner).has_value());
       return AddCommand(inner, is_large);
     });
+  }
+
+  bool AddGuarded(const v1::GuardedWrite& guarded) {
+    for (const KeyMark key : GuardedKeys(guarded)) {
+      if (!AddKey(key, /*is_exclusive=*/true)) return false;
+      // The holder of a lock that overtakes has learned only of the guards that were parked before.
+      is_contended_ = std::ranges::any_of(txn_.rows().applied().shard.locks, [&](const auto& lock) {
+        return lock.scope.slots.Contains(SlotOfMark(key));
+      });
+      if (is_contended_) return false;
+    }
+    const GuardCheck check = CheckGuards(txn_, guarded);
+    is_contended_ = check == GuardCheck::kStale;
+    return check == GuardCheck::kCurrent;
   }
 
   bool AddCommand(const DataCommand& command, bool is_large) {
@@ -120,12 +141,12 @@ class PartBuilder {
       return !lock.overtakes && lock.scope.slots.Contains(slot);
     };
     const auto excludes = [&](const ParkedPart& part) {
-      return std::ranges::contains(is_exclusive ? part.keys : part.exclusive_keys, key);
+      return std::ranges::binary_search(is_exclusive ? part.keys : part.exclusive_keys, key);
     };
-    if (shard.foreign.Contains(slot) || std::ranges::any_of(shard.locks, forbids) ||
-        std::ranges::any_of(shard.parts, excludes) || excludes(part_)) {
-      return false;
-    }
+    if (shard.foreign.Contains(slot) || std::ranges::any_of(shard.locks, forbids)) return false;
+    is_contended_ = std::ranges::any_of(shard.parts, excludes) ||
+                    std::ranges::contains(is_exclusive ? part_.keys : part_.exclusive_keys, key);
+    if (is_contended_) return false;
     part_.keys.push_back(key);
     if (is_exclusive) part_.exclusive_keys.push_back(key);
     return true;
@@ -159,6 +180,7 @@ class PartBuilder {
   ParkedPart part_;  // its keys are not sorted yet
   DataCommand command_;
   std::size_t room_ = 0;
+  bool is_contended_ = false;
 };
 
 // Runs parts within the bounds of one step.
@@ -205,6 +227,8 @@ class PartRunner {
     while (count < pieces.size() && cost_ < kRunCostMax) {
       row_keys.resize(std::min(commands.size(), pieces.size() - count));
       for (std::size_t i = 0; i < row_keys.size(); ++i) {
+        row_keys[i].clear();
+        if (pieces[count + i].kind == PieceKind::kGuarded) continue;  // parking has read its rows
         DecodeOrThrow(pieces[count + i].command, commands[i]);
         const Arguments arguments = commands[i].arguments;
         AssignValueRowKey(row_keys[i], RowKind::kValue, txn_.PlaceOf(commands[i].database),
@@ -215,13 +239,22 @@ class PartRunner {
       RowReadAhead ahead(row_keys.size(),
                          [&](const DiskWait&, std::size_t i) { return row_keys[i]; });
       for (std::size_t i = 0; i < row_keys.size() && cost_ < kRunCostMax; ++i, ahead.Advance()) {
-        const PieceKind kind = pieces[count++].kind;
+        const auto [unit, kind, bytes] = pieces[count++];
         if (kind != PieceKind::kFurther) ServeWaitingClients(rows_, options);
-        const Reply reply = RunPiece(kind, commands[i], options, replies.size());
+        const Reply reply = kind == PieceKind::kGuarded
+                                ? RunGuarded(bytes)
+                                : RunPiece(kind, commands[i], options, replies.size());
         AppendWithLength(replies, EncodeKept(reply, kFeatureLevelKeptReplies));
       }
     }
     return count;
+  }
+
+  Reply RunGuarded(std::string_view bytes) {
+    auto guarded = Parsed<v1::GuardedWrite>(bytes);
+    ApplyGuardedWrite(txn_, *guarded.mutable_write());
+    cost_ += bytes.size();
+    return Reply::Ok();
   }
 
   Reply RunPiece(PieceKind kind, const DataCommand& command, const ApplyOptions& options,
@@ -254,8 +287,7 @@ Reply ParkPart(Transaction& txn, const TransactionId& bundle, const v1::ShardSte
   Keyspace& rows = txn.rows();
   const AppliedState& applied = rows.applied();
   const std::optional<std::vector<Piece>> pieces = PiecesOf(units);
-  RequireSound(pieces && applied.shard.PartOf(bundle) == nullptr && bundle.session != 0 &&
-               (bundle.session & kClientSession) == 0);
+  RequireSound(pieces && applied.shard.PartOf(bundle) == nullptr && IsBundle(bundle));
   // While expiry is held, only the importer may write.
   if (!rows.AtLevel(kFeatureLevelKeptReplies) || applied.holds_expiry ||
       applied.shard.parts.size() >= kParkedPartsMax) {
@@ -270,6 +302,7 @@ Reply ParkPart(Transaction& txn, const TransactionId& bundle, const v1::ShardSte
   for (const auto unit : *pieces | std::views::chunk_by(is_same_unit)) {
     const std::optional<std::size_t> room = builder.AddUnit(unit);
     if (!room) reply.add_refused(unit.front().unit);
+    if (!room && builder.is_contended()) reply.add_contended(unit.front().unit);
     if (room.value_or(0) == 0) continue;
     v1::ParkReply::Room& needed = *reply.add_rooms();
     needed.set_unit(unit.front().unit);

@@ -9,6 +9,7 @@
 #include "seshat/base/wire_format.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/value.h"
+#include "waiting/waiting_clients.h"
 
 namespace seshat {
 namespace {
@@ -30,12 +31,6 @@ std::string ContextOfRound(const AppliedState& applied) {
   return context.append(applied.places.Encode());
 }
 
-bool HasBlockedClients(Keyspace& rows, std::string_view row_key) {
-  if (rows.applied().waiting_clients == 0) return false;
-  const int database = rows.applied().places.DatabaseAt(DatabaseOf(row_key));
-  return rows.Find(std::string(kQueueRowPrefix).append(InDatabase(row_key, database))).exists();
-}
-
 bool IsRowCurrent(Keyspace& rows, std::string_view row_key, std::string_view row, UnixMillis ran_at,
                   UnixMillis now) {
   const Result<RowKeyParts> parts = ParseRowKey(row_key);
@@ -44,8 +39,10 @@ bool IsRowCurrent(Keyspace& rows, std::string_view row_key, std::string_view row
   const Slot slot = SlotOfRow(row_key);
   if (rows.applied().shard.Check({.slots = {SlotRange{slot, slot}}})) return false;
   if (rows.applied().shard.IsParked(MarkOfRow(row_key))) return false;
+  if (rows.Find(row_key).bytes != row) return false;
   // Serving a client between two runs would change what the second one has read.
-  if (rows.Find(row_key).bytes != row || HasBlockedClients(rows, row_key)) return false;
+  const int database = rows.applied().places.DatabaseAt(DatabaseOf(row_key));
+  if (HasBlockedClients(rows, InDatabase(row_key, database))) return false;
   if (row.empty()) return true;
   // The writes in between may have seen a later time than the round.
   const ValueHead head = ReadHead(row);
@@ -71,14 +68,18 @@ void RoundReads::AddRow(std::string_view row_key, std::string_view row) {
   AppendBytesElement(encoded_, kReadRowsField, row);
 }
 
+bool ShowsRevisions(const CommandSpec& spec) {
+  return spec.full_name == "watch" || spec.full_name.starts_with("seshat.");
+}
+
 void RoundReads::AddCommand(const CommandSpec& spec) {
   const std::string_view name = spec.full_name;
   if (name == "seshat.publish" || name == "seshat.spublish") return;
   const bool names_its_keys =
       (spec.keys.first != 0 || spec.keys.count_at != 0) && spec.data.slots == nullptr;
   // The shard's revision seeds SPOP, and is in the replies of the others.
-  const bool uses_revision = name == "spop" || name == "watch" || name.starts_with("seshat.") ||
-                             Has(spec.flags, CommandFlag::kBlocking);
+  const bool uses_revision =
+      name == "spop" || ShowsRevisions(spec) || Has(spec.flags, CommandFlag::kBlocking);
   if (!names_its_keys || uses_revision) Abandon();
 }
 

@@ -31,6 +31,9 @@ class RoundReads {
   bool is_abandoned_ = false;
 };
 
+// Whether the reply of the command depends on the revisions that the shard gives out.
+bool ShowsRevisions(const CommandSpec& spec);
+
 // Whether `finished` is an early round that would have the same results on `rows`, at `now`.
 // Throws StoreFailure.
 bool AreReadsCurrent(const DataCommand& finished, Keyspace& rows, UnixMillis now);

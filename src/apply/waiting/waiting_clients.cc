@@ -414,6 +414,11 @@ Reply BeginWaiting(Keyspace& rows, const CommandSpec& spec, const DataCommand& c
   return Reply::Simple(fmt::format("WAITING {} {}", number, wait.timeout_ms));
 }
 
+bool HasBlockedClients(Keyspace& rows, std::string_view row_key) {
+  return rows.applied().waiting_clients != 0 &&
+         rows.Find(std::string(kQueueRowPrefix).append(row_key)).exists();
+}
+
 bool IsAwaitedWithOtherKeys(Keyspace& rows, int database, std::string_view key) {
   if (rows.applied().waiting_clients == 0) return false;
   const std::string row_key = ValueRowKey(RowKind::kValue, database, key);

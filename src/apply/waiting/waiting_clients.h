@@ -38,6 +38,8 @@ using RunWaiting = std::function<std::optional<Reply>(const DataCommand& command
 // After a command has changed keys: serves who waits for them, first come, first served.
 void ServeWaiting(Keyspace& rows, const RunWaiting& run);
 
+// `row_key` has the database as SELECT knows it.
+bool HasBlockedClients(Keyspace& rows, std::string_view row_key);
 // Whether the next client that would be served from this key uses other keys too.
 bool IsAwaitedWithOtherKeys(Keyspace& rows, int database, std::string_view key);
 

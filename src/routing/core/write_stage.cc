@@ -7,6 +7,7 @@
 #include <chrono>
 #include <functional>
 #include <optional>
+#include <ranges>
 #include <utility>
 
 #include "seshat/apply/data_command.h"
@@ -202,31 +203,42 @@ bool WriteStage::ServeHere() {
 bool WriteStage::JoinBundle() {
   // The shards would not know the numbers by which a client's own writes are told apart.
   const bool is_plain = first().session == lane().session() && setup().noloop_client == 0;
-  if (!is_coordinated() || std::exchange(has_tried_bundle_, true) || !is_plain ||
-      !keeps_all_replies_ || table().shards().size() == 1) {
+  const int left = std::exchange(bundles_left_, 0);
+  if (!is_coordinated() || left == 0 || !is_plain || !keeps_all_replies_ ||
+      table().shards().size() == 1) {
     return false;
   }
-  const auto unit = std::make_shared<Unit>();
+  auto unit = std::make_shared<Unit>();
   const ShardOfSlot shard_of = [&](Slot slot) { return table().ShardOf(slot); };
-  for (const Open& open : open_) {
+  const auto add = [&](const Open& open) {
     const std::string_view command = std::string_view(open.command).substr(0, open.origin_at);
-    if (!unit->Add(command, shard_of, table().state().limits)) return false;
-  }
+    return unit->Add(command, shard_of, table().state().limits);
+  };
+  if (!std::ranges::all_of(open_, add)) unit = nullptr;
+  if (unit == nullptr && (has_messages() || !routing().guarded->IsOpen())) return false;
   is_in_flight_ = true;
-  routing().bundler->Submit(unit, room_, awaits_delivery_,
-                            lane().Bind([self = Share(this), unit](const UnitOutcome& outcome) {
-                              self->OnBundled(*unit, outcome);
-                            }));
+  UniqueFunction<void(UnitOutcome)> done =
+      lane().Bind([self = Share(this), unit, left](UnitOutcome outcome) {
+        if (outcome.is_contended) self->bundles_left_ = left - 1;
+        self->OnBundled(unit.get(), std::move(outcome));
+      });
+  if (unit != nullptr) {
+    routing().bundler->Submit(std::move(unit), room_, awaits_delivery_, std::move(done));
+  } else {
+    routing().guarded->Submit({std::from_range, open_ | std::views::transform(&Open::command)},
+                              room_, awaits_delivery_, std::move(done));
+  }
   return true;
 }
 
-void WriteStage::OnBundled(const Unit& unit, const UnitOutcome& outcome) {
+void WriteStage::OnBundled(const Unit* unit, UnitOutcome outcome) {
   if (has_ended()) return;
   is_in_flight_ = false;
   if (outcome.is_refused) return Attempt();
   is_bundled_ = true;
   if (outcome.error) return End(*outcome.error);
-  std::optional<std::vector<Reply>> replies = unit.Merge(outcome.replies);
+  if (unit == nullptr) return OnOutcomes(std::move(outcome.computed));
+  std::optional<std::vector<Reply>> replies = unit->Merge(outcome.replies);
   if (!replies) return End(OutcomeUnknown("the replies of a shard do not decode"));
   for (std::size_t i = 0; i < open_.size(); ++i) Answer(open_[i], std::move((*replies)[i]));
   open_.clear();

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -20,6 +21,10 @@
 
 namespace seshat {
 
+namespace v1 {
+class GuardedWrite;
+}  // namespace v1
+
 // Whether a unit may have this command, wherever its keys are.
 bool MayBeBundled(const CommandSpec& spec, Arguments arguments);
 
@@ -31,6 +36,7 @@ enum class PieceKind : char {
   // Of one that is split between shards, or blind. A write then has no budget: it must not fail.
   kFirst = 1,
   kFurther = 2,
+  kGuarded = 3,  // not a command, but a GuardedWrite
 };
 
 // Threads: owned by its user.
@@ -48,7 +54,13 @@ class Unit {
   // Appends a DataCommand without an origin. False: it needs the coordinator, and the unit must be
   // discarded.
   bool Add(std::string_view command, const ShardOfSlot& shard_of, const ReplicatedLimits& limits);
+  // Makes it a unit that its node has run already. It is blind, because the node has the replies.
+  // `weight`: of its Guards. Pre: it is empty.
+  void SetGuarded(const std::map<GroupId, v1::GuardedWrite>& writes, std::size_t weight,
+                  bool grows);
 
+  // What parking it costs, counted in small commands.
+  std::size_t weight() const { return share_of_piece_.size() + guard_weight_; }
   const std::vector<Share>& shares() const { return shares_; }
   // Whether all its commands reply OK whatever the keys hold, as a plain SET does.
   bool is_blind() const { return is_blind_; }
@@ -76,6 +88,7 @@ class Unit {
   std::vector<Recipe> recipes_;
   std::vector<std::uint16_t> share_of_piece_;
   std::size_t command_count_ = 0;
+  std::size_t guard_weight_ = 0;
   bool is_blind_ = true;
   DataCommand decoded_;  // kept for its buffers
 };

@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "seshat/apply/guards.h"
 #include "seshat/apply/shard_messages.h"
 #include "seshat/keyspace/change_table.h"
 #include "seshat/keyspace/keyspace.h"
@@ -60,6 +61,8 @@ class GatheredRows final : public RowSource {
     ReadTier tier = ReadTier::kAnywhere;
     TransactionId holder = {};
     ShardScopes held = {};  // by `holder`
+    // It keeps guards(). A run for which they cannot vouch is interrupted with kNeedsLocks.
+    bool is_guarded = false;
   };
   // Trees get numbers of their own here, from 1. A keyspace on top numbers new ones after this.
   static constexpr std::uint64_t kLastTree = std::uint64_t{1} << 40;
@@ -72,8 +75,8 @@ class GatheredRows final : public RowSource {
   // These keys will probably be read, in this order. Those on other nodes are fetched ahead, one
   // reply at a time.
   void Expect(int database, std::span<const std::string_view> keys);
-  // Asks each shard for the first of them.
-  void AskAhead(FetchRequests& requests) const;
+  // Asks each shard for the first of them. Others may add their roots to the same requests.
+  void AskAhead(FetchRequests& requests);
   // Takes the reply to that. False: it is malformed.
   bool Add(GroupId shard, const v1::FetchReply& reply);
   // The revision and the key counts of each shard that is read are added to `applied`.
@@ -95,7 +98,7 @@ class GatheredRows final : public RowSource {
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view, std::string_view)>& visit) override;
   bool MayBlock() const override { return options_.tier != ReadTier::kMemory; }
-  // Interrupts a run whose reads are known to be invalid by now.
+  // Interrupts a run whose reads are known to be invalid by now, and any that is guarded.
   void CheckReads();
   // Of the pages that were fetched ahead, and are not read yet.
   std::size_t page_bytes() const { return page_bytes_; }
@@ -106,6 +109,7 @@ class GatheredRows final : public RowSource {
   // Whether a key that was read has a TTL, or a field with one.
   bool has_ttls() const { return has_ttls_; }
   const Options& options() const { return options_; }
+  const Guards& guards() const { return guards_; }
   GroupId ShardOf(Slot slot) const { return access_.ShardOf(slot); }
   // Calls `visit` with the id and the ReadSet of each shard that was read.
   template <typename Visit>
@@ -146,14 +150,18 @@ class GatheredRows final : public RowSource {
 
   // The roots of one shard that are fetched ahead.
   struct ReadAhead {
-    void Ask(v1::FetchRequest& request) const;
+    void Ask(v1::FetchRequest& request);
     void Take(const v1::FetchReply& reply);
 
     std::deque<std::string> expected = {};                  // row keys that no reply has had yet
     std::map<std::string, Root, std::less<>> fetched = {};  // of the latest reply
+    int first = 0;                                          // of its roots in the latest request
+    int end = 0;
   };
 
   [[noreturn]] void Stop(GatheringStop stop);
+  // Interrupts a guarded run, which is about to do what only locks make safe.
+  void RequireLocks();
   Shard& ShardAt(GroupId id);
   void Join(Shard& shard, std::shared_ptr<const AppliedState> applied);
   void AddCounts(const AppliedState& of_shard);
@@ -163,6 +171,7 @@ class GatheredRows final : public RowSource {
   SlotRange RangeFrom(Slot first, Slot last) const;
   static bool IsHeld(const Shard& shard, SlotRange slots);
 
+  void Guard(std::string_view row_key, std::string_view stored_root);
   std::string ReadRoot(std::string_view row_key);
   std::string ReadMembers(std::string_view row_key);
   std::string ReadPage(std::uint64_t tree, std::uint64_t number);
@@ -196,6 +205,7 @@ class GatheredRows final : public RowSource {
   AppliedState* applied_ = nullptr;
   std::optional<GatheringStop> stop_;
   bool has_ttls_ = false;
+  Guards guards_;
 
   std::map<GroupId, Shard> shards_;
   std::map<std::string, Root, std::less<>> roots_;  // of values of several rows

@@ -156,7 +156,10 @@ class ScriptRound {
   void BeginRun();
   // Pre: no budget is set.
   void KeepReply(const CommandOrigin& origin, std::string_view kept);
+  bool is_guarded() const { return gathered_ != nullptr && gathered_->options().is_guarded; }
   void InterruptIfAbandoned();
+  // Before it runs. Not every command can run early, or under guards.
+  void NoteCommand(const CommandSpec& spec);
   // The arguments are those of TouchedKeys.
   template <typename... Command>
   void InterruptIfParked(const Command&... command);

@@ -71,6 +71,7 @@ struct ServiceOptions {
   Duration leaderless_wait = std::chrono::seconds(5);
   std::size_t parked_commands_max = 1024;
   Duration request_timeout = std::chrono::seconds(30);
+  Duration guard_trial_period = std::chrono::seconds(2);  // see GuardedRunner
   Duration state_comparison_interval = std::chrono::seconds(60);
   // In flight to one peer, and through the log of one shard. Further stages wait in order.
   std::size_t forward_bytes_max = 64 << 20;

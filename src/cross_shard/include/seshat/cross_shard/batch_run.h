@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -30,6 +31,9 @@ struct BatchCommand {
   CommandOutcome outcome = {};     // of the last run
 };
 
+// Derives the rest of the first group of fields from `bytes`. Returns whether the command may
+// write, publish, or stop its pipeline.
+bool Decode(BatchCommand& command, const CommandTable& table);
 // Whether the command could run in one shard instead.
 bool HasOwnShard(const BatchCommand& command, const RoutingTable& table);
 
@@ -55,6 +59,11 @@ class BatchRun {
         reader_(reader),
         rows_(*env.ports.store, reader, std::move(options)) {}
 
+  // Before Run. Adds to `requests` the rows of other nodes that the commands name. If it
+  // `checks_watches`, Take sets has_changed_watch anew. Other runs may share the requests.
+  void Ask(std::span<BatchCommand* const> commands, bool checks_watches, FetchRequests& requests);
+  // Takes a shard's reply to them. False: it is malformed.
+  bool Take(GroupId shard, const v1::FetchReply& reply);
   // Once. With scripts, on their executor. Errors: the store's; the node must stop.
   Result<End> Run(std::span<BatchCommand* const> commands, const AvoidedSlots& avoided);
 
@@ -78,6 +87,8 @@ class BatchRun {
   GatheredRows rows_;
   GatheredWrites writes_{rows_, env_.options.move_chunk_bytes};
   std::unique_ptr<ScriptRound> round_;
+  // The commands that watch keys, by shard, and by the key's position in the request.
+  std::map<GroupId, std::map<std::uint32_t, BatchCommand*>> watchers_;
   v1::Decision decision_;
   std::size_t count_ = 0;
   std::size_t reply_bytes_ = 0;

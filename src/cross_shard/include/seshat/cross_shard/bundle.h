@@ -44,7 +44,7 @@ class Bundle {
   Future<bool> Order(std::vector<TransactionId> closed);
   // After Order: it is ordered, and no client waits for its run.
   bool may_run_later() const;
-  // True: all shards have run it, so its order can be closed.
+  // True: all shards have run it, so its order can be closed. It may be repeated.
   Future<bool> Run();
 
  private:

@@ -22,6 +22,10 @@ class Bundler final : public UnitBundler, public std::enable_shared_from_this<Bu
 
   void Submit(std::shared_ptr<const Unit> unit, std::size_t room, bool awaits_run,
               UniqueFunction<void(UnitOutcome)> done) override;
+  // While units are expected, the last bundle waits for them before it runs, but not for long.
+  void ExpectUnits(bool are_expected);
+  // Has the shards run what the last bundle has answered already.
+  Future<CallStatus> RunAnswered();
   // Whether a bundle is under way, or its order has yet to be closed.
   bool is_busy() const { return open_bundles_.load() > 0; }
 
@@ -32,6 +36,8 @@ class Bundler final : public UnitBundler, public std::enable_shared_from_this<Bu
   std::vector<BundledUnit> TakeUnits();
   Future<CallStatus> Send(std::vector<BundledUnit> units);
   Future<CallStatus> Run(std::shared_ptr<Bundle> bundle);
+  // Bounds the time for which `unrun_` waits for units.
+  void RunSoon();
   // Has the order closed with the next one, or soon.
   void CloseLater(const TransactionId& bundle);
   void End(const std::vector<TransactionId>& bundles);
@@ -43,6 +49,8 @@ class Bundler final : public UnitBundler, public std::enable_shared_from_this<Bu
   StepTimeout timeout_;
   // It runs with the parks of the next bundle if one follows soon, which halves the calls.
   std::shared_ptr<Bundle> unrun_;
+  std::weak_ptr<Bundle> answered_;  // the last `unrun_`, until it has run
+  bool expects_units_ = false;
   bool is_serving_ = false;
   std::vector<TransactionId> to_close_;
   std::uint64_t close_timers_ = 0;  // only the last one counts

@@ -97,6 +97,7 @@ class ShardTransaction {
     std::uint64_t count = 0;
   };
   std::optional<KnownOrders> orders_;  // set: it overtakes
+  std::set<TransactionId> overtaken_;  // bundles whose guards its writes may break
   MonotonicTime waits_until_;
   ShardScopes scopes_;
   bool locks_everything_ = false;

@@ -83,7 +83,7 @@ inline Slot SlotOfMark(KeyMark mark) {
 struct ParkedPart {
   TransactionId bundle = {};
   std::vector<KeyMark> keys = {};            // ascending
-  std::vector<KeyMark> exclusive_keys = {};  // those among them that no other unit may park
+  std::vector<KeyMark> exclusive_keys = {};  // likewise: those that no other unit may park
   std::uint32_t pieces_run = 0;              // not 0: it has stopped halfway
 
   bool Has(KeyMark key) const;

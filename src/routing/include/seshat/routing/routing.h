@@ -67,8 +67,10 @@ class CommandCoordinator {
 // What has become of a unit of a bundle.
 struct UnitOutcome {
   bool is_refused = false;                // it never runs; the coordinator may take its commands
+  bool is_contended = false;              // with `is_refused`: another attempt may get through
   std::optional<Reply> error = {};        // for all its commands; it says whether they are applied
   std::vector<std::string> replies = {};  // otherwise, for Unit::Merge
+  std::vector<CommandOutcome> computed = {};  // or these, from a GuardedCommands
 };
 
 // Where the stages across shards go that need no coordinator (Bundler).
@@ -80,6 +82,19 @@ class UnitBundler {
   // `room` is reserved for the unit's replies. Unless it `awaits_run`, a blind unit ends as soon as
   // it is ordered.
   virtual void Submit(std::shared_ptr<const Unit> unit, std::size_t room, bool awaits_run,
+                      UniqueFunction<void(UnitOutcome)> done) = 0;
+};
+
+// Where the stages across shards go that no Unit can take as they are (GuardedRunner).
+// Threads: thread-safe.
+class GuardedCommands {
+ public:
+  virtual ~GuardedCommands() = default;
+
+  // False: for now, they are better sent to the coordinator.
+  virtual bool IsOpen() const = 0;
+  // As UnitBundler::Submit, for encoded commands with their origins.
+  virtual void Submit(std::vector<std::string> commands, std::size_t room, bool awaits_run,
                       UniqueFunction<void(UnitOutcome)> done) = 0;
 };
 
@@ -145,6 +160,7 @@ struct Routing : std::enable_shared_from_this<Routing> {
   std::shared_ptr<ShardEvents> events;           // set before the first request
   CommandCoordinator* coordinator = nullptr;     // likewise; the Service owns it
   UnitBundler* bundler = nullptr;                // likewise
+  GuardedCommands* guarded = nullptr;            // likewise
   // On the leader of shard 1, each order takes one, and a batch that overtakes takes all. Without
   // this, nearly every such batch would be refused.
   const std::shared_ptr<CreditQueue> order_turns = std::make_shared<CreditQueue>(kAllOrderTurns);

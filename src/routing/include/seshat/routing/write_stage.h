@@ -92,9 +92,10 @@ class WriteStage final : public Stage, private LeaderClient {
   MonotonicTime deadline() const override { return deadline_; }
   void OnDeadline() override;
 
-  // Hands a stage across shards to this node's bundler. False: it needs the coordinator.
+  // Has a stage across shards join a bundle of this node. False: it needs the coordinator.
   bool JoinBundle();
-  void OnBundled(const Unit& unit, const UnitOutcome& outcome);
+  // `unit` is null if the stage has run under guards.
+  void OnBundled(const Unit* unit, UnitOutcome outcome);
   // Sets `room_`, and tells the commands. False: the client has to wait for memory.
   bool ReserveRoom();
   // The shard has turned the command away, because its reply of `bytes` did not fit.
@@ -147,7 +148,7 @@ class WriteStage final : public Stage, private LeaderClient {
   std::size_t open_bytes_ = 0;
   MonotonicTime deadline_ = started_at() + env().options.request_timeout;
   bool is_in_flight_ = false;  // proposed or forwarded
-  bool has_tried_bundle_ = false;
+  int bundles_left_ = 3;       // that it may still join
   bool is_bundled_ = false;
   bool has_forwarded_scripts_ = false;
   bool awaits_delivery_ = false;

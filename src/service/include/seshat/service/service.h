@@ -31,6 +31,7 @@ namespace seshat {
 
 class Bundler;
 class Coordinator;
+class GuardedRunner;
 class CredentialSync;
 struct Environment;
 class ForwardReceiver;
@@ -173,6 +174,7 @@ class Service final : public RequestHandlerFactory, public ShardHost {
   std::shared_ptr<ForwardReceiver> forwards_;  // likewise
   std::shared_ptr<Coordinator> coordinator_;   // likewise
   std::shared_ptr<Bundler> bundler_;
+  std::shared_ptr<GuardedRunner> guarded_;
   std::shared_ptr<ShardUpkeep> upkeep_;  // likewise
   std::shared_ptr<KeyScanner> scanner_;  // likewise
   std::shared_ptr<IoLane> peer_lane_;
