@@ -127,6 +127,17 @@ def test_a_node_that_knows_the_secret_joins_and_has_everything(closed):
     assert members(closed.node(2)) == {1: "voter", 2: "voter", 3: "voter", 4: "voter"}
 
 
+def test_a_node_that_joins_copies_the_state_instead_of_replaying_a_long_log(closed):
+    with closed.node(1).client() as client:
+        for number in range(24):
+            client.set("key", bytes([number]) * (256 << 10))
+
+    node = join(closed, 4)
+
+    assert node.group()["log_size_bytes"] < 256 << 10
+    assert node.client().get("key") == bytes([23]) * (256 << 10)
+
+
 def test_a_node_that_joined_is_a_member_after_a_restart_with_and_without_the_flag(closed):
     node = join(closed, 4)
     node.kill()

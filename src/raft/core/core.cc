@@ -200,7 +200,7 @@ CoreStatus Core::GetStatus() const {
                     .needs_snapshot = false};
   for (const Progress& follower : followers_) {
     const bool waits = follower.state == Progress::State::kSnapshot;
-    if (waits && !follower.offer && !ReachesLog(kept_snapshot_)) status.needs_snapshot = true;
+    if (waits && !follower.offer && !MayOfferKept(follower)) status.needs_snapshot = true;
     status.followers.push_back(
         {.id = follower.id,
          .state = follower.state,

@@ -161,8 +161,10 @@ void Core::OnHeartbeatResponse(const Message& message) {
     const bool is_waiting = follower->match.Next() < follower->next;
     if (is_waiting && !follower->acked_since_heartbeat) follower->ping_due = true;
     follower->acked_since_heartbeat = false;
-  } else {
+  } else if (NeedsSnapshot(*follower)) {
     OfferSnapshot(*follower);
+  } else {
+    follower->BecomeProbe(follower->next);
   }
   NoteIfSendable(*follower);
 

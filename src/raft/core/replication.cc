@@ -145,7 +145,7 @@ void Core::SendAppends() {
   for (Progress& follower : followers_) {
     SendEntries(follower);
     if (!std::exchange(follower.ping_due, false)) continue;
-    if (follower.next <= log_.snapshot_index()) {
+    if (NeedsSnapshot(follower)) {
       OfferSnapshot(follower);
       continue;
     }
@@ -156,7 +156,7 @@ void Core::SendAppends() {
 // Everything from `next` on, in as many messages as the bounds allow.
 void Core::SendEntries(Progress& follower) {
   while (follower.next <= log_.last_index() && follower.MaySend(options_)) {
-    if (follower.next <= log_.snapshot_index()) return OfferSnapshot(follower);
+    if (NeedsSnapshot(follower)) return OfferSnapshot(follower);
     const std::size_t in_flight = follower.inflights.bytes();
     const std::size_t room = options_.inflight_bytes_max - in_flight;
     const std::size_t bytes_max = std::min(options_.append_bytes_max, room);

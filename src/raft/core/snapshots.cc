@@ -1,11 +1,21 @@
 // The log's beginning: what is cut off, and what a follower gets that needs what was.
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "seshat/base/check.h"
 #include "seshat/raft/core.h"
 
 namespace seshat {
+namespace {
+
+// A replica applies entries little faster than a saturated leader appends them. So it needs longer
+// to replay a log than the log took to write, and copying the state is much quicker.
+constexpr std::uint64_t kReplayBytesMax = 4 << 20;
+// A node whose disk is nearly full takes no snapshot. The follower then gets what there is.
+constexpr Duration kSnapshotWaitMax = std::chrono::seconds(10);
+
+}  // namespace
 
 std::optional<SnapshotDescriptor> Core::DescribeAt(LogIndex index) const {
   if (index < log_.snapshot_index() || index > log_.last_index()) return std::nullopt;
@@ -19,6 +29,11 @@ std::optional<SnapshotDescriptor> Core::DescribeAt(LogIndex index) const {
 
 void Core::OnSnapshotKept(SnapshotDescriptor snapshot) {
   kept_snapshot_ = std::move(snapshot);
+}
+
+void Core::SetLogSize(std::uint64_t bytes, std::uint64_t bytes_since_snapshot) {
+  is_log_long_ = bytes > kReplayBytesMax;
+  is_kept_snapshot_old_ = bytes_since_snapshot > kReplayBytesMax;
 }
 
 void Core::Compact(LogIndex to, bool is_forced) {
@@ -47,11 +62,26 @@ bool Core::ReachesLog(const std::optional<SnapshotDescriptor>& snapshot) const {
   return snapshot && snapshot->index >= log_.snapshot_index();
 }
 
+bool Core::NeedsSnapshot(const Progress& follower) const {
+  if (follower.next <= log_.snapshot_index()) return true;
+  const bool is_empty = follower.next == LogIndex(1);
+  return is_empty && is_log_long_ && (follower.offer || now_ < follower.waits_until);
+}
+
+bool Core::MayOfferKept(const Progress& follower) const {
+  return ReachesLog(kept_snapshot_) &&
+         (kept_snapshot_->index >= follower.offer_index_min || now_ >= follower.waits_until);
+}
+
 // The offer goes by reference: the follower comes for the state. Repeated with every heartbeat that
 // it answers, as it may get lost; always the same one, as the follower may be half-way through it.
 void Core::OfferSnapshot(Progress& follower) {
-  if (follower.state != Progress::State::kSnapshot) follower.BecomeSnapshot();
-  if (!ReachesLog(follower.offer)) follower.offer = kept_snapshot_;
+  if (follower.state != Progress::State::kSnapshot) {
+    follower.BecomeSnapshot();
+    follower.offer_index_min = is_kept_snapshot_old_ ? log_.applied() : LogIndex();
+    follower.waits_until = now_ + kSnapshotWaitMax;
+  }
+  if (!ReachesLog(follower.offer) && MayOfferKept(follower)) follower.offer = kept_snapshot_;
   if (!ReachesLog(follower.offer)) return follower.offer.reset();  // until one is taken
   Message offer = NewMessage(MessageType::kSnapshotRequest, follower.id);
   offer.snapshot = follower.offer;

@@ -123,6 +123,76 @@ TEST_F(SnapshotsTest, WithoutASnapshotTheFollowerWaitsAndTheLeaderSaysSo) {
   EXPECT_EQ(group.Applied(3).size(), 6u);
 }
 
+// The leader has its whole log, which counts as long.
+class NewMemberTest : public SnapshotsTest {
+ protected:
+  NewMemberTest() {
+    Write(5);
+    group.core(1).SetLogSize(1 << 30, 1 << 29);
+    group.AddNode(4);
+  }
+
+  void Keep(LogIndex index) { group.core(1).OnSnapshotKept(*group.core(1).DescribeAt(index)); }
+  void Join() {
+    Configuration next = CoreHarness::Voters(3);
+    next.learners = {NodeId(4)};
+    ASSERT_TRUE(group.ChangeMembers(1, next));
+    group.Settle();
+  }
+  // Unlike AdvanceMs, it takes no snapshot.
+  void PassMs(int ms) {
+    for (; ms > 0; ms -= 100) {
+      group.Freeze(std::chrono::milliseconds(100));
+      group.Tick(1);
+      group.Settle();
+    }
+  }
+};
+
+TEST_F(NewMemberTest, GetsANewSnapshotInsteadOfALongLog) {
+  Keep(LogIndex(3));
+  Join();
+  PassMs(300);
+  EXPECT_TRUE(group.core(1).GetStatus().needs_snapshot);
+
+  Keep(LogIndex(7));
+  PassMs(300);
+
+  EXPECT_EQ(group.node(4).disk.snapshot.index, LogIndex(7));
+  EXPECT_EQ(StateOf(4), FollowerStatus::State::kReplicate);
+}
+
+TEST_F(NewMemberTest, GetsTheKeptSnapshotIfLittleFollowsIt) {
+  Keep(LogIndex(3));
+  group.core(1).SetLogSize(1 << 30, 100);
+
+  Join();
+  PassMs(300);
+
+  EXPECT_EQ(group.node(4).disk.snapshot.index, LogIndex(3));
+  EXPECT_EQ(group.Applied(4).size(), 5u);
+}
+
+TEST_F(NewMemberTest, GetsAnOldSnapshotIfNoneCanBeTaken) {
+  Keep(LogIndex(3));
+  group.core(1).Compact(LogIndex(3), true);
+
+  Join();
+  PassMs(11'000);
+
+  EXPECT_EQ(group.node(4).disk.snapshot.index, LogIndex(3));
+  EXPECT_EQ(group.Applied(4).size(), 5u);
+}
+
+TEST_F(NewMemberTest, GetsTheWholeLogIfNoSnapshotCanBeTaken) {
+  Join();
+  PassMs(11'000);
+
+  EXPECT_EQ(group.node(4).installs, 0u);
+  EXPECT_EQ(group.Applied(4).size(), 5u);
+  EXPECT_FALSE(group.core(1).GetStatus().needs_snapshot);
+}
+
 TEST_F(SnapshotsTest, AnOfferThatIsLostIsRepeated) {
   group.Isolate(3);
   Write(5);

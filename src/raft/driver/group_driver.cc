@@ -507,6 +507,7 @@ void GroupDriverImpl::PublishStatus(bool has_news, MonotonicTime now) {
   core_.LimitCache(group_.PartOf(std::min(group_.options.core.cached_bytes_max, cache_bytes)));
 
   core_.AllowQuiet(ports.may_go_quiet);
+  core_.SetLogSize(writer_.log_bytes(), writer_.bytes_since_snapshot());
 
   GroupStatus status;
   status.group = group_.id;

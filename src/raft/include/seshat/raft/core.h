@@ -147,6 +147,9 @@ class Core {
   std::optional<SnapshotDescriptor> DescribeAt(LogIndex index) const;
   // `snapshot` is on this node's disk for followers that need it. Replaces the one before.
   void OnSnapshotKept(SnapshotDescriptor snapshot);
+  // The size of the log on disk, and of its part after that snapshot. A follower gets a recent
+  // snapshot if it would otherwise begin by replaying a long log.
+  void SetLogSize(std::uint64_t bytes, std::uint64_t bytes_since_snapshot);
   // Forgets the log up to `to`, or less: what a follower still needs that is being sent a snapshot
   // is kept, unless `is_forced`. Ignored when that is before the log's beginning.
   // Pre: to <= what the state machine has applied *durably*.
@@ -229,6 +232,8 @@ class Core {
   // snapshots.cc
   // Whether a follower that has `snapshot` can go on with this log.
   bool ReachesLog(const std::optional<SnapshotDescriptor>& snapshot) const;
+  bool NeedsSnapshot(const Progress& follower) const;
+  bool MayOfferKept(const Progress& follower) const;
   void OfferSnapshot(Progress& follower);
   void OnSnapshotRequest(Message& message);
   void OnSnapshotResponse(const Message& message);
@@ -320,6 +325,8 @@ class Core {
   // The one at the log's beginning and every later one: each takes effect at its own index.
   std::vector<std::pair<LogIndex, Configuration>> configurations_;
   std::optional<SnapshotDescriptor> kept_snapshot_;  // the newest on this node's disk
+  bool is_log_long_ = false;
+  bool is_kept_snapshot_old_ = false;
   MonotonicTime restored_promise_until_;
 
   Role role_ = Role::kFollower;

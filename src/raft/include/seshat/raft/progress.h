@@ -46,6 +46,9 @@ struct Progress {
   LogIndex next;   // the next entry to send
   // kSnapshot: what it is asked to take. After that, until it has caught up: what it has taken.
   std::optional<SnapshotDescriptor> offer;
+  // Until `waits_until`, only a snapshot at this index or later is offered.
+  LogIndex offer_index_min;
+  MonotonicTime waits_until = kNever;
   Inflights inflights;    // kReplicate only
   bool probed = false;    // kProbe: a probe is out; only empty ones follow until it is answered
   bool fetching = false;  // entries from `next` on are being read from the log
