@@ -37,6 +37,13 @@ constexpr double kRateMin = 0.01;  // commands a second
 constexpr Duration kSummaryLifetime = std::chrono::seconds(10);
 constexpr std::size_t kReportsWaitingMax = 4096;
 
+bool IsCatchingUp(const GroupDriver* replica) {
+  constexpr std::uint64_t kLagMax = 100;  // entries
+  if (replica == nullptr) return true;
+  const GroupStatus status = replica->GetStatus();
+  return status.fetching || status.known_commit >= status.applied_index + kLagMax;
+}
+
 // Threads: owned by its executor, but for the methods of Balancer.
 class NodeBalancer final : public Balancer, public std::enable_shared_from_this<NodeBalancer> {
  public:
@@ -215,6 +222,7 @@ NodeReport NodeBalancer::MakeReport() {
   NodeReport report{.uptime = ports_.clock->Now() - started_at_,
                     .log_sync = ports_.fitness->sync_latency(),
                     .is_full = ports_.is_full && ports_.is_full(),
+                    .is_behind = IsCatchingUp(ports_.groups->Find(kFirstDataGroup).get()),
                     .known_term = known_.first,
                     .known_version = known_.second,
                     .replicas = ports_.cluster->Get()->ReplicasOfAShard(options_.replicas),

@@ -26,6 +26,9 @@ constexpr double kDensityMax = 3;
 constexpr std::size_t kShardsPerNodeMax = 2;
 // A shard is split for load only if it has this many times the commands of the mean node.
 constexpr double kLoadAboveMeanMin = 1.15;
+// A node that is catching up would slow a new shard down, so it counts as having this many more
+// replicas. It is not left out, because it may catch up only after the load has been spread.
+constexpr std::size_t kReplicasForCatchingUp = 2;
 // What has merged must grow by this factor before it splits again.
 constexpr std::uint64_t kGrowthAfterMerge = 8;
 
@@ -424,7 +427,8 @@ bool Plan::SpreadOverNodes() {
   if (hosts_.size() <= options_.replicas) return false;
   const std::size_t steps_before = steps_.size();
   EvenSlots(reason);
-  return steps_.size() > steps_before || slot_moves_ > 0;
+  // A spreading may pause until a new shard has a leader. Other splits would then leave odd sizes.
+  return condition_.is_spreading || steps_.size() > steps_before || slot_moves_ > 0;
 }
 
 // Each slot moves once. Shards give what they have too much of, and shard 1 gives everything.
@@ -536,7 +540,8 @@ bool Plan::MayMerge(const Shard& shard) const {
 }
 
 void Plan::EvenReplicas() {
-  if (!MayMove()) return;
+  // The shards that a spreading has yet to make will go to the nodes with the fewest replicas.
+  if (!MayMove() || (condition_.is_spreading && slot_moves_ > 0)) return;
   std::vector<Distribution::Item> items;
   for (std::size_t i = 0; i < shards_.size(); ++i) {
     if (shards_[i].IsFirst() || shards_[i].slots == 0) continue;
@@ -550,7 +555,7 @@ void Plan::EvenReplicas() {
     const Shard& shard = shards_[shift.shard];
     const Host& to = hosts_[shift.to];
     return shard.IsFree() && shard.is_whole && !shard.condition.is_held && !to.condition.is_full &&
-           !Includes(shard.nodes, to.id) &&
+           !to.condition.is_behind && !Includes(shard.nodes, to.id) &&
            zones_.CostOfMove(shard.nodes, hosts_[shift.from].id, to.id) <= 0;
   };
   const auto take = [this](const Distribution::Shift& shift, std::string_view cause,
@@ -575,8 +580,8 @@ void Plan::EvenLeaders() {
     const Shard& shard = shards_[shift.shard];
     const Host& to = hosts_[shift.to];
     return shard.IsFree() && !shard.condition.is_leader_held && !to.condition.is_unfit &&
-           !to.condition.is_full && to.condition.silence < kOverdueAfter &&
-           Includes(shard.nodes, to.id);
+           !to.condition.is_full && !to.condition.is_behind &&
+           to.condition.silence < kOverdueAfter && Includes(shard.nodes, to.id);
   };
   const auto take = [this](const Distribution::Shift& shift, std::string_view cause,
                            const std::string& reason) {
@@ -685,8 +690,9 @@ const Plan::Host* Plan::BestHost(const std::vector<NodeId>& nodes) const {
   std::tuple<std::size_t, std::size_t, int> best_rank;
   for (std::size_t i = 0; i < hosts_.size(); ++i) {
     const Host& host = hosts_[(start + i) % hosts_.size()];
-    const std::tuple rank(zones_.CountPeers(host.id, nodes), host.replicas,
-                          host.condition.cpu.Rank());
+    const std::size_t work =
+        host.replicas + (host.condition.is_behind ? kReplicasForCatchingUp : 0);
+    const std::tuple rank(zones_.CountPeers(host.id, nodes), work, host.condition.cpu.Rank());
     const bool is_better = best == nullptr || rank < best_rank;
     if (!is_better || host.condition.is_full || Includes(nodes, host.id)) continue;
     best = &host;

@@ -32,6 +32,7 @@ struct NodeCondition {
   Duration silence{0};
   bool is_unfit = false;  // to lead, now or lately
   bool is_full = false;
+  bool is_behind = false;        // NodeReport::is_behind
   std::uint64_t replicas = 0;    // NodeReport::replicas
   std::uint64_t count_min = 0;   // NodeReport::count_min
   std::uint64_t disk_bytes = 0;  // 0: unknown

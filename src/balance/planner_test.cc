@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <random>
+#include <ranges>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -100,8 +101,7 @@ struct ModelCluster {
     return condition;
   }
 
-  // Plans once, and begins the steps.
-  std::vector<BalanceStep> Step() {
+  ClusterCondition Condition() {
     ClusterCondition condition{.members_unchanged_for = members_unchanged_for,
                                .is_spreading = is_spreading};
     for (const ClusterMember& each : state.members) {
@@ -110,7 +110,12 @@ struct ModelCluster {
           other_count_min.contains(each.id) ? other_count_min.at(each.id) : options.count_min;
     }
     for (const ShardPlacement& each : state.shards) condition.shards.push_back(ConditionOf(each));
-    std::vector<BalanceStep> steps = PlanSteps(state, condition, options);
+    return condition;
+  }
+
+  // Plans once, and begins the steps.
+  std::vector<BalanceStep> Step() {
+    std::vector<BalanceStep> steps = PlanSteps(state, Condition(), options);
     if (steps.empty() && state.moves.empty()) is_spreading = false;
     for (const BalanceStep& step : steps) {
       if (step.change) {
@@ -406,6 +411,67 @@ TEST(PlannerTest, ShardsStayEqualAsABusyClusterGrows) {
     cluster.Settle();
     ExpectEqualShardOnEachNode(cluster);
   }
+}
+
+TEST(PlannerTest, ShardsEndEqualWheneverANodeJoinsAndTheSpreadingPauses) {
+  for (int rounds_before_join = 1; rounds_before_join < 8; ++rounds_before_join) {
+    SCOPED_TRACE(rounds_before_join);
+    ModelCluster cluster = Saturated(8);
+    for (int round = 0; round < 20; ++round) {
+      if (round == rounds_before_join) cluster.Grow(9);
+      cluster.Step();
+      cluster.nodes.clear();
+      cluster.FinishMoves();
+      // A pause: only the leader of shard 1 has reported.
+      ClusterCondition paused = cluster.Condition();
+      for (ShardCondition& shard : paused.shards | std::views::drop(1)) shard.leader = kNoNode;
+      for (const BalanceStep& step : PlanSteps(cluster.state, paused, cluster.options)) {
+        EXPECT_NE(step.cause, "first_shard") << step.text;
+      }
+    }
+    cluster.Settle();
+
+    ExpectEqualShardOnEachNode(cluster);
+  }
+}
+
+TEST(PlannerTest, TheFirstNewShardsAvoidNodesThatAreCatchingUpAndNoReplicaMovesLater) {
+  ModelCluster cluster = Saturated(9);
+  cluster.nodes[8].is_behind = cluster.nodes[9].is_behind = true;
+  for (int round = 0; round < 9; ++round) {
+    if (round == 4) {
+      EXPECT_EQ(cluster.Shares()["replicas"][7] + cluster.Shares()["replicas"][8], 0);
+      cluster.nodes.clear();
+    }
+    cluster.Step();
+    for (const BalanceStep& step : cluster.Step()) EXPECT_NE(step.cause, "replicas") << step.text;
+    cluster.FinishMoves();
+  }
+
+  EXPECT_EQ(cluster.Settle()["replicas"], 0);
+  ExpectEqualShardOnEachNode(cluster);
+}
+
+TEST(PlannerTest, NodesThatCannotCatchUpDoNotPreventTheSpreading) {
+  ModelCluster cluster = Saturated(9);
+  for (std::uint64_t node = 4; node <= 9; ++node) cluster.nodes[node].is_behind = true;
+
+  cluster.Settle();
+
+  EXPECT_EQ(cluster.CountServing(), 9);
+  EXPECT_GE(std::ranges::min(cluster.Shares()["replicas"]), 2);
+}
+
+TEST(PlannerTest, NoReplicaOrLeadershipMovesToANodeThatIsCatchingUp) {
+  ModelCluster grown = Settled(4, 16);
+  grown.Grow(5);
+  grown.nodes[5].is_behind = true;
+  EXPECT_TRUE(grown.Step().empty());
+
+  ModelCluster fresh(3, 9);
+  fresh.nodes[3].is_behind = true;
+  fresh.Settle();
+  EXPECT_EQ(fresh.Shares()["leaders"][2], 0);
 }
 
 TEST(PlannerTest, NothingSplitsForLoadUnlessItHelps) {

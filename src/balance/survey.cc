@@ -142,6 +142,7 @@ std::string EncodeNodeReport(const NodeReport& report) {
   message.set_uptime_ms(static_cast<std::uint64_t>(report.uptime / kMillisecond));
   message.set_log_sync_ms(static_cast<std::uint32_t>(report.log_sync / kMillisecond));
   message.set_is_full(report.is_full);
+  message.set_is_behind(report.is_behind);
   message.set_known_term(report.known_term.value());
   message.set_known_version(report.known_version);
   message.set_replicas(report.replicas);
@@ -162,6 +163,7 @@ std::optional<NodeReport> DecodeNodeReport(std::string_view bytes) {
       .uptime = std::chrono::milliseconds(std::min(message.uptime_ms(), kUptimeMsMax)),
       .log_sync = std::chrono::milliseconds(message.log_sync_ms()),
       .is_full = message.is_full(),
+      .is_behind = message.is_behind(),
       .known_term = Term(message.known_term()),
       .known_version = message.known_version(),
       .replicas = message.replicas(),
@@ -303,6 +305,7 @@ Briefing Survey::OnReport(NodeId from, const NodeReport& report) {
   node.present_since = std::max(node.present_since, now_ - report.uptime);
   node.has_reported = true;
   node.heard_at = now_;
+  node.condition.is_behind = report.is_behind;
   node.condition.is_full = report.is_full;
   node.condition.replicas = report.replicas;
   node.condition.count_min = report.count_min;

@@ -39,6 +39,7 @@ struct NodeReport {
   Duration uptime{0};
   Duration log_sync{0};
   bool is_full = false;
+  bool is_behind = false;  // its replica of shard 1 is catching up
   // Of the last briefing that it got.
   Term known_term = {};
   std::uint64_t known_version = 0;
