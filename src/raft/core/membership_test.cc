@@ -50,6 +50,27 @@ TEST_F(MembershipTest, ALearnerIsFedAndNeverCounts) {
   EXPECT_EQ(group.Applied(1), std::vector<std::string>{"a"}) << "leader and learner: no majority";
 }
 
+TEST_F(MembershipTest, ALearnerGetsSmallEntriesOnceForEachHeartbeatUnlessItReads) {
+  AddLearner(4);
+  const auto appends_during_a_second = [&](bool reads) {
+    group.sent().clear();
+    for (std::uint64_t i = 1; i <= 100; ++i) {
+      EXPECT_TRUE(!reads || group.core(4).RequestRead(i, group.Now(4)));
+      group.Propose(1, "a");
+      group.AdvanceMs(10);
+    }
+    return std::ranges::count_if(group.sent(), [](const Message& message) {
+      return message.to == NodeId(4) && !message.entries.empty();
+    });
+  };
+
+  EXPECT_LE(appends_during_a_second(/*reads=*/false), 11);
+  group.AdvanceMs(200);
+  EXPECT_EQ(group.Applied(4).size(), 100U);
+  EXPECT_GE(appends_during_a_second(/*reads=*/true), 99);
+  EXPECT_EQ(group.node(4).reads.size(), 100U);
+}
+
 TEST_F(MembershipTest, ANewMemberIsFedThoughNothingElseIsWritten) {
   group.Propose(1, "a");
   group.Settle();

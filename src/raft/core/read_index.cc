@@ -68,6 +68,10 @@ Status Core::RequestRead(std::uint64_t context, MonotonicTime now) {
 }
 
 void Core::OnReadIndexRequest(const Message& message) {
+  if (Progress* const reader = FindProgress(message.from)) {
+    reader->reads_until = now_ + options_.election_timeout_max;
+    NoteIfSendable(*reader);
+  }
   const PendingRead read{.context = message.read_context,
                          .from = message.from,
                          .index = log_.commit(),
@@ -161,6 +165,7 @@ void Core::OnHeartbeatResponse(const Message& message) {
     const bool is_waiting = follower->match.Next() < follower->next;
     if (is_waiting && !follower->acked_since_heartbeat) follower->ping_due = true;
     follower->acked_since_heartbeat = false;
+    follower->sent_since_heartbeat = false;
   } else if (NeedsSnapshot(*follower)) {
     OfferSnapshot(*follower);
   } else {

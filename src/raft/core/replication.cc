@@ -6,6 +6,13 @@
 #include "seshat/raft/core.h"
 
 namespace seshat {
+namespace {
+
+// More than this is worth a message of its own.
+constexpr std::uint64_t kDeferredEntriesMax = 64;
+constexpr std::size_t kDeferredBytesMax = 64 << 10;
+
+}  // namespace
 
 Progress* Core::FindProgress(NodeId node) {
   const auto at = std::ranges::find(followers_, node, &Progress::id);
@@ -140,9 +147,21 @@ void Core::AnnounceCommit() {
   }
 }
 
+// Every node has a replica of shard 1, so each of its entries would cost every node a message and a
+// sync. No commit waits for a learner, so one append for each heartbeat is enough.
+bool Core::MayDeferEntries(const Progress& follower) const {
+  return follower.sent_since_heartbeat && follower.state == Progress::State::kReplicate &&
+         !follower.ping_due && now_ >= follower.reads_until &&
+         !configuration().IsVoter(follower.id) && follower.next > configurations_.back().first &&
+         follower.next >= log_.cache_first() &&
+         log_.last_index() < follower.next + kDeferredEntriesMax &&
+         log_.CachedBytes(follower.next, log_.last_index()) < kDeferredBytesMax;
+}
+
 void Core::SendAppends() {
   appends_due_ = false;
   for (Progress& follower : followers_) {
+    if (MayDeferEntries(follower)) continue;
     SendEntries(follower);
     if (!std::exchange(follower.ping_due, false)) continue;
     if (NeedsSnapshot(follower)) {
@@ -184,6 +203,7 @@ void Core::SendAppend(Progress& follower, std::vector<Entry> entries) {
     std::size_t bytes = 0;
     for (const Entry& entry : entries) bytes += entry.SizeBytes();
     follower.OnSent(entries.back().index, bytes);
+    follower.sent_since_heartbeat = true;
   }
   request.entries = std::move(entries);
   SendNow(std::move(request));

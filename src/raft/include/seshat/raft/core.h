@@ -272,6 +272,7 @@ class Core {
   void CommitTo(LogIndex index);
   void CommitByCounting();
   void OnAppendResponse(const Message& message);
+  bool MayDeferEntries(const Progress& follower) const;
   void SendAppends();
   void SendEntries(Progress& follower);
   void SendAppend(Progress& follower, std::vector<Entry> entries);

@@ -54,6 +54,8 @@ struct Progress {
   bool fetching = false;  // entries from `next` on are being read from the log
   bool ping_due = false;  // an empty append shall ask where the follower stands
   bool acked_since_heartbeat = false;
+  bool sent_since_heartbeat = false;  // entries
+  MonotonicTime reads_until{};        // it has asked for a read index lately
 
   MonotonicTime last_contact;     // when its last message of this term came in
   MonotonicTime vouched_until{};  // it votes for nobody else before then (read rules 4 and 6)
