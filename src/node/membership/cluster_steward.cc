@@ -19,6 +19,9 @@ namespace seshat {
 namespace {
 
 constexpr Duration kRoundInterval = std::chrono::milliseconds(50);
+// Once the node has its part in the cluster, and the cluster's state has not changed for a while.
+constexpr Duration kSettledRoundInterval = std::chrono::milliseconds(250);
+constexpr Duration kSettlingTime = std::chrono::seconds(3);
 constexpr Duration kProgressInterval = std::chrono::seconds(5);
 constexpr Duration kHousekeepingInterval = std::chrono::seconds(2);
 constexpr Duration kProposeRetry = std::chrono::milliseconds(500);
@@ -131,7 +134,23 @@ void ClusterSteward::Start() {
                           .log_of_shards = LogOfShard});
   // Housekeeping comes first, so that no write reaches a disk that was full at the start.
   Repeat(kHousekeepingInterval, ports_.housekeeping);
-  Repeat(kRoundInterval, [this] { Round(); });
+  const auto unsettle = [this](const std::shared_ptr<const ClusterState>& /*state*/) {
+    executor_.Post([this] {
+      const MonotonicTime now = ports_.clock->Now();
+      if (now >= std::exchange(settled_at_, now + kSettlingTime)) RepeatRounds(++round_series_);
+    });
+  };
+  ports_.cluster->Subscribe(unsettle);
+  unsettle(nullptr);
+}
+
+void ClusterSteward::RepeatRounds(std::uint64_t series) {
+  if (series != round_series_ || is_stopping_ || has_failed_) return;
+  Round();
+  const MonotonicTime now = ports_.clock->Now();
+  if (!Obstacles().empty()) settled_at_ = now + kSettlingTime;
+  executor_.PostAt(now + (now < settled_at_ ? kRoundInterval : kSettledRoundInterval),
+                   [this, series] { RepeatRounds(series); });
 }
 
 void ClusterSteward::Repeat(Duration interval, std::function<void()> task) {

@@ -92,6 +92,8 @@ class ClusterSteward {
   std::string PeerAddressOf(const std::string& internal_address) const;
   // Runs `task` now and then every `interval`, until the steward stops or fails.
   void Repeat(Duration interval, std::function<void()> task);
+  // Until a later series of rounds begins.
+  void RepeatRounds(std::uint64_t series);
   void Round();
   Status Advance();
   // Whether the system group may begin here. Errors: this node is refused for good.
@@ -149,6 +151,8 @@ class ClusterSteward {
   std::optional<ReplicaSteward> replicas_;  // from Start on
   MonotonicTime propose_not_before_;        // kNever while a proposal is in flight
   MonotonicTime progress_logged_at_;
+  MonotonicTime settled_at_;  // rounds are frequent until then
+  std::uint64_t round_series_ = 0;
 
   std::atomic<std::int64_t> last_round_ns_;
   std::atomic<bool> is_stopping_{false};

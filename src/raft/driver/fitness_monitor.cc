@@ -20,9 +20,12 @@
 namespace seshat {
 namespace {
 
-// In a large cluster a node whose disk gives no cause for concern reports to its peers in turns.
-constexpr std::size_t kReportsPerInterval = 16;
+// A node whose disk gives no cause for concern reports to its peers in turns, so that an idle
+// node's work hardly grows with the cluster.
+constexpr std::size_t kReportsPerInterval = 3;
 constexpr std::size_t kReportTurnsMax = 10;
+// In each interval, while packet loss is suspected.
+constexpr std::size_t kProbingReports = 16;
 
 TransferReason TransferReasonOf(Impairment impairment) {
   if (impairment == Impairment::kPacketLoss) return TransferReason::kPacketLoss;
@@ -224,7 +227,7 @@ void NodeFitnessMonitor::SendReports(const std::map<NodeId, PeerLink>& links, bo
 }
 
 void NodeFitnessMonitor::RepeatReports(const std::map<NodeId, PeerLink>& links, MonotonicTime now) {
-  const auto count = static_cast<std::int64_t>(kReportsPerInterval / (links.size() + 1));
+  const auto count = static_cast<std::int64_t>(kProbingReports / (links.size() + 1));
   for (std::int64_t i = 1; i < count; ++i) {
     ports_.executor->PostAt(now + options_.interval * i / count, [weak = weak_from_this(), links] {
       if (const auto self = weak.lock()) self->SendReports(links, true);
