@@ -211,6 +211,9 @@ std::string GatheredRows::ReadRoot(std::string_view row_key) {
   shard.reads.buckets.push_back(BucketOfRoot(row_key));
   if (row.empty()) return row;
   const ValueHead head = ReadHead(row);
+  // The row may be newer than the shard's revision was when the run began. A change of it must
+  // still get another revision.
+  if (options_.is_guarded) applied_->revision = std::max(applied_->revision, head.revision.Next());
   if (head.tree != 0) shard.reads.buckets.push_back(BucketOfTree(TreeOf(head.tree).number));
   shard.reads.expires_at = EarlierExpiry(shard.reads.expires_at, head.NextChange());
   return row;

@@ -152,8 +152,14 @@ class RoundRows final : public RowSource {
   std::optional<RoundReads> reads_;
 };
 
+// Scripts that have run under guards with the earlier texts can then no longer be ordered.
+void CountTextChange(Keyspace& rows) {
+  if (rows.AtLevel(kFeatureLevelKeptReplies)) ++rows.applied().shard.text_changes;
+}
+
 Reply SetTextCommand(Transaction& txn, Arguments args) {
   Keyspace& rows = txn.rows();
+  CountTextChange(rows);
   rows.Edit(rows.Find(std::string(PrefixOf(ToTextKind(args[1]))).append(args[2]))) = args[3];
   return Reply::Ok();
 }
@@ -161,6 +167,7 @@ Reply SetTextCommand(Transaction& txn, Arguments args) {
 Reply SetUserCommand(Transaction& txn, Arguments args) {
   NoteChangeOfPassword(txn, args[1], args[2]);
   Keyspace& rows = txn.rows();
+  CountTextChange(rows);
   rows.Edit(rows.Find(std::string(kUserRowPrefix).append(args[1]))) = args[2];
   rows.events().users.push_back({.name = std::string(args[1]), .rules = std::string(args[2])});
   return Reply::Ok();
@@ -168,6 +175,7 @@ Reply SetUserCommand(Transaction& txn, Arguments args) {
 
 Reply ClearTextsCommand(Transaction& txn, Arguments args) {
   Keyspace& rows = txn.rows();
+  CountTextChange(rows);
   const std::string_view prefix = PrefixOf(ToTextKind(args[1]));
   std::vector<std::string> row_keys;
   rows.Scan(prefix, PrefixEnd(prefix), [&](std::string_view row_key, std::string_view) {

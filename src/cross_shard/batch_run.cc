@@ -147,6 +147,7 @@ Result<BatchRun::End> BatchRun::RunOne(BatchCommand& command) {
   }
   if (was_stopped) {
     command.verdict = command.outcome.reply;
+    command.was_stopped = true;
     if (round_->written_bytes() > 0) return End::kRepeat;
   }
   SESHAT_TRY_ASSIGN(std::optional<Reply> refusal,

@@ -1,6 +1,7 @@
 #include "seshat/cross_shard/guarded_round.h"
 
 #include <algorithm>
+#include <functional>
 #include <ranges>
 #include <set>
 #include <utility>
@@ -18,6 +19,8 @@ namespace {
 constexpr int kFurtherFetchesMax = 256;
 // Of one unit. Each shard logs its share, and then stores it as a part until it runs.
 constexpr std::size_t kWriteBytesMax = 1 << 20;
+// A round runs no further stage once its units have written so much.
+constexpr std::size_t kRoundBytesTarget = 4 << 20;
 
 bool RunsScripts(const BatchCommand& command) {
   return command.decoded.origin.runs_scripts;
@@ -46,8 +49,31 @@ GuardedRound::GuardedRound(ShardCalls calls, std::shared_ptr<ScriptRunner> scrip
       reader_(calls_),
       transaction_(calls_, kFirstDataGroup, /*needs_room=*/false, {.timeout = timeout}) {}
 
-Future<CallStatus> GuardedRound::Run() {
+Future<CallStatus> GuardedRound::Run(MonotonicTime until) {
+  Future<CallStatus> result;
+  done_ = PromiseOf(result);
+  // A script that has begun is waited for. Otherwise it would run here and at the coordinator at
+  // once, and SCRIPT KILL might end the wrong one.
+  calls_.lane().PushAt(until, [weak = weak_from_this()] {
+    const std::shared_ptr<GuardedRound> self = weak.lock();
+    if (self != nullptr && self->phase_.exchange(Phase::kOverdue) == Phase::kWaiting) {
+      self->Finish(CallUnavailable("a shard or another script is slow"));
+    }
+  });
+  FetchAndRun().Then(std::bind_front(&GuardedRound::Finish, shared_from_this()));
+  return result;
+}
+
+void GuardedRound::Finish(CallStatus result) {
+  if (done_) std::exchange(done_, nullptr)(std::move(result));
+}
+
+Future<CallStatus> GuardedRound::FetchAndRun() {
   const std::shared_ptr<GuardedRound> self = shared_from_this();
+  const GroupReplica* const home = reader_.ReplicaOf(kFirstDataGroup);
+  if (home == nullptr) co_return CallTurnedAway(TurnedAway::kElsewhere);
+  // First, so that the texts and users that the scripts see are at least as new.
+  text_changes_ = home->info->changes.applied()->shard.text_changes;
   auto commands = stages_ | std::views::transform(&GuardedStage::commands) | std::views::join;
   const bool has_scripts = std::ranges::any_of(commands, RunsScripts);
   const bool has_texts = std::ranges::all_of(commands, [&](const BatchCommand& command) {
@@ -55,21 +81,30 @@ Future<CallStatus> GuardedRound::Run() {
   });
   if (!has_texts) SESHAT_CO_TRY_RESULT(co_await calls_.CatchUp(kFirstDataGroup));
   SESHAT_CO_TRY_RESULT(co_await Fetch());
-  reader_.BeforeFetch([left = kFurtherFetchesMax]() mutable { return left-- > 0; });
+  reader_.BeforeFetch([this, left = kFurtherFetchesMax]() mutable {
+    return left-- > 0 && phase_ == Phase::kRunning && transaction_.failures().empty();
+  });
   const Future<CallStatus> ran = WaitingTask::Run(
       calls_, {.runs_scripts = has_scripts, .may_wait = !reader_.HasAllReplicas()},
-      [this](WaitingTask& task) -> CallStatus {
+      [this](WaitingTask& task) {
         reader_.FetchThrough(&transaction_, &task);
-        for (auto [stage, run] : std::views::zip(stages_, runs_)) {
-          if (Status status = RunStage(stage, run); !status) {
-            calls_.env().ports.fatal->StopNode(std::move(status).error().WithContext("guards"));
-            return CallUnavailable("this node is stopping");
-          }
-          run = {};
-        }
-        return {};
+        return RunStages();
       });
   co_return co_await ran;
+}
+
+CallStatus GuardedRound::RunStages() {
+  Phase waiting = Phase::kWaiting;
+  phase_.compare_exchange_strong(waiting, Phase::kRunning);
+  for (auto [stage, run] : std::views::zip(stages_, runs_)) {
+    if (phase_ == Phase::kOverdue || unit_bytes_ > kRoundBytesTarget) break;
+    if (Status status = RunStage(stage, run); !status) {
+      calls_.env().ports.fatal->StopNode(std::move(status).error().WithContext("guards"));
+      return CallUnavailable("this node is stopping");
+    }
+    run = {};
+  }
+  return {};
 }
 
 Future<CallStatus> GuardedRound::Fetch() {
@@ -105,6 +140,10 @@ Future<CallStatus> GuardedRound::Fetch() {
   for (const auto& [shard, fetched] : transaction_.fetched()) {
     times.push_back({fetched.time_ms()});
     is_usable &= fetched.has_clock_correction() && fetched.clock_correction() == clock_correction_;
+    // To a shard that has given its slot away, a watched key looks changed.
+    const ShardPlacement* const placement = reader_.table().state().FindShard(shard);
+    is_usable &= fetched.changed_watches().empty() ||
+                 (placement && !SlotSet::Decode(fetched.foreign_slots())->Overlaps(placement->slots));
   }
   for (const auto& [its, named] : std::views::zip(runs_, shards)) {
     for (const GroupId shard : named) {
@@ -121,10 +160,20 @@ Status GuardedRound::RunStage(GuardedStage& stage, StageRun& its) {
   const bool is_whole = end == BatchRun::End::kComplete && run.count() == its.commands.size() &&
                         !calls_.is_stopping() && !reader_.HasLostReplica(run.rows());
   GatheredWrites& writes = run.writes();
-  if (is_whole && AreAllAnswered(stage) && !writes.needs_staging() &&
-      writes.size_bytes() <= kWriteBytesMax &&
+  const std::size_t bytes = writes.size_bytes();
+  if (is_whole && AreAllAnswered(stage) && !writes.needs_staging() && bytes <= kWriteBytesMax &&
       std::ranges::all_of(writes.writes() | std::views::values, ChangesOnlyKeys)) {
     MakeUnit(stage, run);
+    unit_bytes_ += bytes;
+    stage.end = stage.unit->shares().empty() ? GuardedStage::End::kAnswered : GuardedStage::End::kGuarded;
+    return {};
+  }
+  // A script that was killed must not run again. The others of its stage are then sent anew.
+  const bool has_stopped = std::ranges::any_of(stage.commands, &BatchCommand::was_stopped);
+  stage.end = has_stopped ? GuardedStage::End::kAnswered : GuardedStage::End::kRefused;
+  for (BatchCommand& command : stage.commands) {
+    // An assignment would leave a string its buffer.
+    std::exchange(command.outcome, CommandOutcome::Applied(command.was_stopped ? *command.verdict : ReplyOf(TurnedAway::kBehind)));
   }
   return {};
 }
@@ -152,6 +201,7 @@ void GuardedRound::MakeUnit(GuardedStage& stage, BatchRun& run) const {
   }
   stage.unit = std::make_shared<Unit>();
   stage.unit->SetGuarded(shares, weight, grows);
+  if (std::ranges::any_of(stage.commands, RunsScripts)) stage.unit->SetTextChanges(text_changes_);
 }
 
 }  // namespace seshat

@@ -75,14 +75,15 @@ Future<CallStatus> GuardedRunner::Serve() {
     const MonotonicTime begun_at = calls_.Now();
     delay_.OnSent();
     // Neither a shard that is stuck nor another shard's long script holds up the stages for long.
-    const CallTimeout timeout(calls_, begun_at + (2 * timeout_.value()));
+    const MonotonicTime until = begun_at + (2 * timeout_.value());
+    const CallTimeout timeout(calls_, until);
     const auto names_written_key = std::bind_front(&GuardedRunner::NamesWrittenKey, this);
     if (std::ranges::any_of(stages, names_written_key)) {
       std::ignore = co_await timeout.Watch(bundler_->RunAnswered());
     }
     const auto round = std::make_shared<GuardedRound>(calls_, scripts_, std::move(stages),
                                                       obstacles_->Avoided(), timeout_.value());
-    const CallStatus ran = co_await timeout.Watch(round->Run());
+    const CallStatus ran = co_await round->Run(until);
     timeout_.Adapt(calls_.Now() - begun_at, ran.has_value(), calls_.env().options);
     for (const auto& [shard, failure] : round->failures()) {
       if (!failure.IsTurnedAway()) obstacles_->Add(shard, failure);
@@ -136,10 +137,12 @@ Future<CallStatus> GuardedRunner::Commit(std::shared_ptr<GuardedRound> round) {
   written_.keys.clear();
   std::vector<Future<CallStatus>> commits;
   for (GuardedStage& stage : round->stages()) {
-    if (stage.unit == nullptr || stage.unit->shares().empty()) {
-      End(stage, {.is_refused = stage.unit == nullptr});
-      continue;
+    if (stage.end == GuardedStage::End::kNotRun) {
+      std::exchange(stage.done, nullptr)({.is_refused = true, .is_contended = true});
+    } else if (stage.end != GuardedStage::End::kGuarded) {
+      End(stage, {.is_refused = stage.end == GuardedStage::End::kRefused});
     }
+    if (!stage.done) continue;
     written_.keys.append_range(stage.written_keys);
     // Serve goes on only after the bundler has finished its step.
     auto on_end = calls_.lane().Bind(PromiseOf(commits.emplace_back()));

@@ -156,6 +156,22 @@ TEST_F(GuardsTest, AKeyGetsAHigherRevisionThanItHadSinceTheRun) {
   EXPECT_GT(ReadHead(row->value).revision, last);
 }
 
+TEST_F(GuardsTest, AFunctionThatIsReplacedBeforeItsOrderRunsAgain) {
+  const auto library = [](const std::string& version) {
+    return "#!lua name=library\nredis.register_function('f', function(keys) "
+           "redis.call('mset', keys[1], 1, keys[2], 1) return " +
+           version + " end)";
+  };
+  Await(client_, {"FUNCTION", "LOAD", library("1")});
+  Stall(3);
+  client_.Run({"FCALL", "f", "2", "a", "c"});
+
+  ASSERT_THAT(Await(other_, {"FUNCTION", "LOAD", "REPLACE", library("2")}), HasSubstr("library"));
+  Resume(3);
+
+  EXPECT_EQ(client_.Received(), ":2\r\n");
+}
+
 TEST_F(GuardsTest, WhatGuardsCannotCoverGoesToTheCoordinator) {
   const auto run = [&](const std::string& code) {
     return Await(client_, {"EVAL", "redis.call('set', KEYS[2], 1) " + code, "2", "a", "c"});

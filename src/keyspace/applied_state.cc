@@ -36,6 +36,7 @@ void EncodeShard(const ShardState& shard, v1::AppliedState& message) {
   }
   for (const BundleOrder& order : shard.orders) *message.add_orders() = ToProto(order);
   message.set_order_count(shard.order_count);
+  message.set_text_changes(shard.text_changes);
 }
 
 Result<ShardState> DecodeShard(const v1::AppliedState& message) {
@@ -45,7 +46,8 @@ Result<ShardState> DecodeShard(const v1::AppliedState& message) {
                    .importing = FromProto(message.importing()),
                    .last_move = message.last_move(),
                    .canceled_move = message.canceled_move(),
-                   .order_count = message.order_count()};
+                   .order_count = message.order_count(),
+                   .text_changes = message.text_changes()};
   for (const v1::SlotLock& encoded : message.locks()) {
     std::optional<SlotLock> lock = FromProto(encoded);
     if (!lock) return MakeError(ErrorCode::kCorruption, "row \"applied\" has a malformed lock");

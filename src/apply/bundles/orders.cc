@@ -27,6 +27,9 @@ Reply Decide(Transaction& txn, const TransactionId& bundle, const v1::ShardStep&
   if (step.has_order() && step.order().time_ms() < txn.now().value - kOrderAgeMsMax) {
     return OutcomeUnknown("shard 1 may have forgotten its decision");
   }
+  if (step.has_text_changes() && step.text_changes() != shard.text_changes) {
+    return Decide(txn, bundle, {});
+  }
   // During a correction of the clocks, the shards would give one stamp different meanings.
   const bool is_ordered = step.has_order() && rows.AtLevel(kFeatureLevelKeptReplies) &&
                           step.clock_correction() == rows.applied().clock_correction &&

@@ -59,6 +59,10 @@ class Unit {
   void SetGuarded(const std::map<GroupId, v1::GuardedWrite>& writes, std::size_t weight,
                   bool grows);
 
+  // It has run scripts, with the texts that shard 1 had at this ShardState::text_changes.
+  void SetTextChanges(std::uint64_t count) { text_changes_ = count; }
+
+  std::optional<std::uint64_t> text_changes() const { return text_changes_; }
   // What parking it costs, counted in small commands.
   std::size_t weight() const { return share_of_piece_.size() + guard_weight_; }
   const std::vector<Share>& shares() const { return shares_; }
@@ -89,6 +93,7 @@ class Unit {
   std::vector<std::uint16_t> share_of_piece_;
   std::size_t command_count_ = 0;
   std::size_t guard_weight_ = 0;
+  std::optional<std::uint64_t> text_changes_;
   bool is_blind_ = true;
   DataCommand decoded_;  // kept for its buffers
 };

@@ -3,6 +3,7 @@
 // Source: docs/design.md#guards.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -21,7 +22,14 @@ struct GuardedStage {
   UniqueFunction<void(UnitOutcome)> done = {};
 
   // Set by the round.
-  std::shared_ptr<Unit> unit = nullptr;  // null: it needs the coordinator
+  enum class End {
+    kNotRun,     // the round has ended before
+    kRefused,    // it needs the coordinator
+    kAnswered,   // its outcomes are final, and depend on no key
+    kGuarded,  // its outcomes are final once `unit` is ordered
+  };
+  End end = End::kNotRun;
+  std::shared_ptr<Unit> unit = nullptr;
   std::vector<KeyMark> written_keys = {};
 };
 
@@ -32,9 +40,9 @@ class GuardedRound : public std::enable_shared_from_this<GuardedRound> {
   GuardedRound(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts,
                std::vector<GuardedStage> stages, AvoidedSlots avoided, Duration timeout);
 
-  // Once. After a failure, no stage has a unit.
-  Future<CallStatus> Run();
-  // Until Run has ended, only their `done` may be used.
+  // Once. No stage begins after `until`, and if none has begun by then, it fails at once.
+  Future<CallStatus> Run(MonotonicTime until);
+  // Unless Run has succeeded, only their `done` may be used.
   std::vector<GuardedStage>& stages() { return stages_; }
   const std::map<GroupId, CallFailure>& failures() const { return transaction_.failures(); }
 
@@ -44,7 +52,12 @@ class GuardedRound : public std::enable_shared_from_this<GuardedRound> {
     std::unique_ptr<BatchRun> run = nullptr;
   };
 
+  enum class Phase { kWaiting, kRunning, kOverdue };
+
+  Future<CallStatus> FetchAndRun();
   Future<CallStatus> Fetch();
+  CallStatus RunStages();
+  void Finish(CallStatus result);
   // Errors: the store's.
   Status RunStage(GuardedStage& stage, StageRun& its);
   void MakeUnit(GuardedStage& stage, BatchRun& run) const;
@@ -57,6 +70,10 @@ class GuardedRound : public std::enable_shared_from_this<GuardedRound> {
   ShardTransaction transaction_;  // it only fetches
   std::vector<StageRun> runs_;    // by stage
   std::uint64_t clock_correction_ = 0;
+  std::uint64_t text_changes_ = 0;
+  std::size_t unit_bytes_ = 0;
+  std::atomic<Phase> phase_{Phase::kWaiting};
+  UniqueFunction<void(CallStatus)> done_;  // null once Run has its result
 };
 
 }  // namespace seshat

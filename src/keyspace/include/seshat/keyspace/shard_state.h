@@ -115,6 +115,7 @@ struct ShardState {
   // Only in shard 1.
   SharedList<BundleOrder> orders = {};  // that some shard may have yet to run; oldest first
   std::uint64_t order_count = 0;        // of all that there have been
+  std::uint64_t text_changes = 0;       // of scripts, functions and users, since level 5
 
   bool TakesEverything() const { return foreign.empty() && locks.empty() && parts.empty(); }
   bool IsParked(KeyMark key) const;
