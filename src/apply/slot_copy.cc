@@ -6,6 +6,7 @@
 #include "moves/chunk_builder.h"
 #include "moves/slot_sweep.h"
 #include "seshat/base/try.h"
+#include "seshat/ports/read_ahead.h"
 
 namespace seshat {
 
@@ -137,9 +138,16 @@ Status SlotCopy::Fill(std::size_t bytes_max, v1::ShardWrite& chunk) {
     SESHAT_TRY(sweep_->Fill(builder));
     is_sweep_paused_ = changes_->IsHalfFull();
   }
+  // Clients' rows are read in parallel, so one lookup at a time would never overtake them.
+  const std::size_t count = roots_.size();
+  RowReadAhead ahead(count, [&](const DiskWait& /*wait*/, std::size_t i) {
+    return roots_[i - (count - roots_.size())].row_key;
+  });
   while (builder.HasRoom() && !roots_.empty()) {
     SESHAT_TRY_ASSIGN(const bool is_whole, AddRoot(roots_.front(), builder));
-    if (is_whole) roots_.pop_front();
+    if (!is_whole) continue;
+    roots_.pop_front();
+    ahead.Advance();
   }
   has_begun_tree_ = builder.IsFullOfNewTree();
   return {};

@@ -51,6 +51,7 @@ Reply BeginImport(ShardState& shard, const TransactionId& id, std::uint64_t move
 Reply Import(Transaction& txn, const TransactionId& id, const v1::ShardWrite& write) {
   Keyspace& rows = txn.rows();
   if (rows.applied().shard.importing != id) return Accepted(false);
+  RowReadAhead ahead = ReadRootsAhead(txn, write.roots());
   std::vector<std::string> row_keys;
   for (const v1::Root& root : write.roots()) {
     RequireSound(IsSoundRoot(root) &&
@@ -62,6 +63,7 @@ Reply Import(Transaction& txn, const TransactionId& id, const v1::ShardWrite& wr
   for (auto row_key = row_keys.begin(); const v1::Root& root : write.roots()) {
     PutRoot(rows, are_new ? rows.FindScanned(*row_key, {}) : rows.Find(*row_key), root);
     ++row_key;
+    ahead.Advance();
   }
   std::vector<Reply> facts = {Reply::Integer(txn.now().value)};
   for (int database = 0; database < kDatabaseCount; ++database) {

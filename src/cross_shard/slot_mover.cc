@@ -254,9 +254,10 @@ class SlotMover {
         SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(begun_at)));  // lets other tasks run
         continue;
       }
-      const std::size_t window = is_throttled ? window_.size() : ChunkWindow::kSizeMax;
+      const bool yields = is_throttled && TargetHasClients();
+      const std::size_t window = yields ? window_.size() : ChunkWindow::kSizeMax;
       SESHAT_CO_TRY(co_await AwaitChunks(is_last ? 0 : window - 1));
-      if (is_throttled && window_.pause() > Duration(0)) {
+      if (yields && window_.pause() > Duration(0)) {
         SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(calls_.Now() + window_.pause())));
       }
       in_flight_.push_back({calls_.Now(), calls_.Step(move_.to, chunk, /*needs_room=*/true)});
@@ -267,6 +268,13 @@ class SlotMover {
       }
       SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(begun_at + duration)));
     }
+  }
+
+  // A new shard has none, and a slower sweep would only leave more changes to send.
+  bool TargetHasClients() const {
+    const std::shared_ptr<const ClusterState> cluster = calls_.env().Cluster();
+    const ShardPlacement* const target = cluster->FindShard(move_.to);
+    return target != nullptr && !target->slots.empty();
   }
 
   // Until no more than `count` are in flight.

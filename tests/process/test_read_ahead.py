@@ -1,7 +1,9 @@
 """Commands on data that is not in memory have several disk reads in flight, on every replica."""
 
+import concurrent.futures
 import contextlib
 import itertools
+import os
 import random
 import struct
 
@@ -184,6 +186,23 @@ def test_a_leader_reads_ahead_during_the_commit(tmp_path):
                 connection.send_command("DEL", *keys_of("second"))
 
         assert connection.read_response() == COUNT
+
+
+def test_a_new_shard_reads_ahead_the_keys_that_changed_during_the_split(tmp_path):
+    cluster = Cluster(tmp_path, count=1,
+                      environment={"SESHAT_SHARDS_MOVE_BYTES_PER_SECOND_MAX": "1MiB"})
+    disks = CountedDisks(tmp_path, cluster.nodes)
+    with cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+        node = cluster.node(1)
+        node.client().mset(rows_of("changed") | {"ballast": os.urandom(2 << 20)})
+
+        with disks.expect_reads_together([node], "changed keys"):
+            split = pool.submit(node.ask, "shard", "split", 1, "--slots", "0-16383")
+            wait_until(lambda: any((node.directory / "incoming").iterdir()), 30, "the copy begins")
+            node.client().mset(dict.fromkeys(keys_of("changed"), "new"))
+            assert split.result().returncode == 0
+
+        assert set(node.client().mget(keys_of("changed"))) == {b"new"}
 
 
 def test_replay_and_expiry_read_ahead(tmp_path):
