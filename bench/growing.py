@@ -100,16 +100,20 @@ def show_status(cluster: Cluster) -> None:
     print(node.ask("status").stdout, node.ask("shard", "list").stdout, sep="\n", flush=True)
 
 
-def grow(cluster: Cluster, case: Case, limit: Callable[[Any], None]) -> float | None:
+def grow(cluster: Cluster, case: Case, limit: Callable[[Any], None], at_once: int) -> float | None:
     """The seconds from the first join until the cluster is as it should be. None: it never is."""
     serving = list(cluster.nodes)
     with repeating(case.load, serving) as check_load:
         begun = time.monotonic()
-        for node_id in range(4, NODES + 1):
-            node = cluster.start_joining(node_id, cluster.node(1), cluster.node(1).environment)
-            limit(node)
-            cluster.wait_ready([node], DEADLINE_S)
-            serving.append(node)
+        member = cluster.node(1)
+        for first in range(4, NODES + 1, at_once):
+            nodes = [cluster.start_joining(node_id, member, member.environment)
+                     for node_id in range(first, first + at_once)]
+            for node in nodes:
+                limit(node)
+            for node in nodes:
+                cluster.wait_ready([node], DEADLINE_S)
+                serving.append(node)
         joined = time.monotonic()
         print(f"six nodes have joined after {joined - begun:.0f} s", flush=True)
         while time.monotonic() - begun < DEADLINE_S:
@@ -150,7 +154,7 @@ def measure(name: str, options: argparse.Namespace) -> bool:
         before = rate()
         print(f"\n{name}: {before:,.0f} a second on 3 nodes")
         print(cluster.node(1).status()["limit"]["summary"], flush=True)
-        seconds = grow(cluster, case, limit)
+        seconds = grow(cluster, case, limit, options.at_once)
         after = rate()
         show_status(cluster)
         shape = "not as it should be" if seconds is None else f"at rest after {seconds:.0f} s"
@@ -171,6 +175,8 @@ def main() -> None:
     parser.add_argument("--cores", type=float, default=len(os.sched_getaffinity(0)) / 20,
                         help="the quota of each node")
     parser.add_argument("--cases", nargs="+", choices=CASES, default=list(CASES))
+    parser.add_argument("--at-once", type=int, choices=(1, 2, 3, 6), default=6,
+                        help="how many nodes start together; the next wait until these are ready")
     parser.add_argument("--delays", action="store_true",
                         help="add the network and disk delays of a deployment")
     options = parser.parse_args()

@@ -230,11 +230,14 @@ def try_to_set(port: int, rows: list[tuple[bytes, bytes]]) -> bool:
     return True
 
 
-def overwrite(port: int, keys: int, stop: threading.Event) -> tuple[int, dict[int, bytes]]:
-    """Sets random keys in pipelines. Returns how many, and how the value of each key begins."""
+def overwrite(port: int, keys: int, rate: float,
+              stop: threading.Event) -> tuple[int, dict[int, bytes]]:
+    """Sets up to `rate` random keys a second, in pipelines. Returns how many, and how the value of
+    each key begins."""
     count, tags = 0, {}
     rest = random.randbytes(MOVED_VALUE_BYTES - 8)
-    while not stop.is_set():
+    begun = time.monotonic()
+    while not stop.wait(begun + count / rate - time.monotonic()):
         batch = {random.randrange(keys): random.randbytes(8) for _ in range(BATCH)}
         rows = [(key_name(number), tag + rest) for number, tag in batch.items()]
         wait_until(functools.partial(try_to_set, port, rows), 60, "a shard that takes writes")
@@ -260,10 +263,12 @@ def bytes_sent(sender: Node, receiver: int) -> float:
     return sum(map(float, re.findall(pattern, sender.metrics(), re.MULTILINE)))
 
 
-def split_under_load(size: int, kills_leader: bool) -> dict[str, float]:
+def split_under_load(size: int, rate: float, kills_leader: bool) -> dict[str, float]:
     keys = size // MOVED_VALUE_BYTES
     limit = max(1 << 20, CHANGES_BYTES_MAX * size // LARGEST_SHARD_BYTES)
-    settings = {"SESHAT_SHARDS_MOVE_CHANGES_BYTES_MAX": f"{limit >> 10}KiB"}
+    # Six nodes with the default cache would exhaust the machine, and a large shard fits in none.
+    settings = {"SESHAT_SHARDS_MOVE_CHANGES_BYTES_MAX": f"{limit >> 10}KiB",
+                "SESHAT_STORAGE_ROW_CACHE_BYTES": "256MiB"}
     with started(1, leader=None, nodes=6, settings=settings) as cluster:
         fill_second_shard(cluster, keys)
         wait_idle(cluster)
@@ -272,7 +277,7 @@ def split_under_load(size: int, kills_leader: bool) -> dict[str, float]:
         stop = threading.Event()
         sent = -sum(bytes_sent(node, founder.id) for node in (leader, *followers))
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            writer = pool.submit(overwrite, followers[0].client_port, keys, stop)
+            writer = pool.submit(overwrite, followers[0].client_port, keys, rate, stop)
             try:
                 begun = time.monotonic()
                 split = pool.submit(ask, founder, "shard", "split", 2)
@@ -302,7 +307,7 @@ def split_under_load(size: int, kills_leader: bool) -> dict[str, float]:
 def measure_large_split(arguments: argparse.Namespace) -> dict[str, dict[str, float]]:
     """A shard splits under write load, with the limit on changed keys lowered in proportion to the
     largest shard. Target: it finishes, and a leader change does not make it send the keys again."""
-    return {name: split_under_load(arguments.large_bytes, kills_leader)
+    return {name: split_under_load(arguments.large_bytes, arguments.large_writes, kills_leader)
             for name, kills_leader in (("one leader", False), ("leader killed halfway", True))}
 
 
@@ -390,6 +395,8 @@ def main():
     parser.add_argument("--bytes", type=int, default=2000 * MB, help="of the shard that splits")
     parser.add_argument("--large-bytes", type=int, default=3 << 30,
                         help="of the shard that splits under load")
+    parser.add_argument("--large-writes", type=float, default=1000,
+                        help="a second during that split; inf: as many as it takes")
     parser.add_argument("--pause-ms", type=float, default=2,
                         help="of each client between requests during the split; with 0, the two "
                              "clients keep more than a core busy")
