@@ -79,6 +79,9 @@ Reply RunBroadcast(Routing& routing, const CommandSpec& spec, const DataCommand&
 
 void ForwardReceiver::OnRequest(NodeId from, std::size_t size_bytes, ForwardRequest request,
                                 SendReply reply) {
+  // The requests in flight may be waiting for the lock that this one releases. The shard's limit on
+  // proposals still applies to it.
+  if (request.kind == ForwardKind::kUpkeep) size_bytes = 0;
   if (!TakeBytes(from, size_bytes)) {
     const ServiceOptions& options = routing_.env.options;
     return reply(EncodeForwardReply(
@@ -287,7 +290,8 @@ bool ForwardReceiver::TakeBytes(NodeId from, std::size_t bytes) {
   MutexLock lock(mutex_);
   std::size_t& in_flight = bytes_[from];
   // A single request larger than what is left still goes when it is alone.
-  if (in_flight > 0 && in_flight + bytes > routing_.env.options.forward_bytes_max) return false;
+  if (in_flight > 0 && bytes > 0 && in_flight + bytes > routing_.env.options.forward_bytes_max)
+    return false;
   in_flight += bytes;
   in_flight_.fetch_add(1, std::memory_order_acq_rel);
   return true;
