@@ -59,11 +59,12 @@ add_library(seshat_sim_lib STATIC
   mixed_story.cc
   order_story.cc
   pair_story.cc
-  parked_queue_drill.cc
   relay_story.cc
   shard_checks.cc
   shard_operator.cc
-  shard_simulation.cc)
+  shard_simulation.cc
+  bundle_drills.cc
+  drill.cc)
 target_include_directories(seshat_sim_lib PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(seshat_sim_lib
   PUBLIC seshat::balance seshat::base seshat::ports seshat::proto seshat::raft seshat::resp

@@ -104,9 +104,9 @@ ArchiveChecks::ArchiveChecks(SimScheduler& scheduler, const ClusterState& founde
   allows_gaps_ = !is_calm || !holds_all_logs_;
 }
 
-void ArchiveChecks::Start(const std::vector<SimNode*>& nodes) {
+void ArchiveChecks::Start(const std::vector<SimNode*>& nodes, bool uses_mset) {
   nodes_ = nodes;
-  writes_.Start(nodes);
+  writes_.Start(nodes, uses_mset);
   Poll();
 }
 

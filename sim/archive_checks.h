@@ -34,7 +34,8 @@ class ArchiveChecks {
                 ShardCounts& counts, std::function<void(std::string)> fail);
 
   SimArchiveOptions& options() { return options_; }
-  void Start(const std::vector<SimNode*>& nodes);
+  // `uses_mset`: see TimedWrites.
+  void Start(const std::vector<SimNode*>& nodes, bool uses_mset);
   // Ends the faults of the store, and the writes.
   void Heal();
 

@@ -98,7 +98,26 @@ void SimNetwork::Heal() {
 
 void SimNetwork::Send(NodeId from, NodeId to, Channel channel, std::string payload) {
   if (observer_) observer_(from, payload);
-  const Link link(from, to);
+  Begin({.from = from, .to = to, .channel = channel, .bytes = std::move(payload)});
+}
+
+void SimNetwork::Call(NodeId from, NodeId to, CallKind kind, std::string request, CallDone done) {
+  Begin(
+      {.from = from, .to = to, .kind = kind, .bytes = std::move(request), .done = std::move(done)});
+}
+
+void SimNetwork::Begin(Outgoing outgoing) {
+  if (!takes_ || !takes_(outgoing)) Resume(std::move(outgoing));
+}
+
+void SimNetwork::Resume(Outgoing outgoing) {
+  const Link link(outgoing.from, outgoing.to);
+  if (!outgoing.done) return SendPayload(link, outgoing.channel, std::move(outgoing.bytes));
+  SendCall(link, outgoing.kind, std::move(outgoing.bytes), std::move(outgoing.done));
+}
+
+void SimNetwork::SendPayload(const Link& link, Channel channel, std::string payload) {
+  const auto [from, to] = link;
   if (IsLost(link)) {
     scheduler_.Note("drop to", from, to.value());
     return;
@@ -188,8 +207,8 @@ class SimNetwork::CallInFlight {
   CallDone done_;
 };
 
-void SimNetwork::Call(NodeId from, NodeId to, CallKind kind, std::string request, CallDone done) {
-  const Link link(from, to);
+void SimNetwork::SendCall(const Link& link, CallKind kind, std::string request, CallDone done) {
+  const auto [from, to] = link;
   const Link back(to, from);
   // Often a broken connection is known to be broken before anything is sent on it.
   if ((IsCut(link) || IsCut(back) || !receivers_.contains(to)) &&

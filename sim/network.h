@@ -47,6 +47,16 @@ class SimNetwork {
   };
   using CallDone = UniqueFunction<void(Result<std::string>)>;
 
+  // A payload or a call that has not left its node yet.
+  struct Outgoing {
+    NodeId from;
+    NodeId to;
+    Channel channel = {};  // of a payload
+    CallKind kind = {};    // of a call
+    std::string bytes = {};
+    CallDone done = nullptr;  // null for a payload
+  };
+
   explicit SimNetwork(SimScheduler& scheduler) : scheduler_(scheduler) {}
 
   // What is under way to a node whose receiver is removed is lost.
@@ -79,6 +89,11 @@ class SimNetwork {
     call_observers_[to] = std::move(observer);
   }
 
+  // From now on `takes` sees everything that is sent. If it returns true, nothing travels unless it
+  // is passed to Resume. Null ends this.
+  void Intercept(std::function<bool(Outgoing&)> takes) { takes_ = std::move(takes); }
+  void Resume(Outgoing outgoing);
+
   void SetQuality(LinkQuality quality) { quality_ = quality; }
   // Nothing from `from` reaches `to`; the other direction is another link.
   void Cut(NodeId from, NodeId to) { cuts_[{from, to}] = true; }
@@ -103,6 +118,9 @@ class SimNetwork {
     SimTime trusted_at{0};  // a link that has opened again counts only after a while
   };
 
+  void Begin(Outgoing outgoing);
+  void SendPayload(const Link& link, Channel channel, std::string payload);
+  void SendCall(const Link& link, CallKind kind, std::string request, CallDone done);
   void Deliver(const Link& link, std::string payload, SimTime when);
   bool IsCut(const Link& link) const;
   bool IsLost(const Link& link);
@@ -116,6 +134,7 @@ class SimNetwork {
   SimTime drained_at_ = {};
   std::optional<Duration> silence_max_;
   std::function<void(NodeId, const std::string&)> observer_;
+  std::function<bool(Outgoing&)> takes_;
   std::map<NodeId, UniqueFunction<void()>> call_observers_;
   std::map<NodeId, Receiver> receivers_;
   std::map<NodeId, std::uint64_t> lives_;  // of the node's processes; odd while one is attached

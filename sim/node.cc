@@ -121,13 +121,13 @@ void GiveFirstSlots(const ClusterState& founded, GroupId group, SimDisk& disk) {
   disk.Write(group, std::move(batch));
 }
 
+}  // namespace
+
 bool IsTransactionQuestion(const std::string& call) {
   constexpr std::uint32_t kKind = 3;  // as in peer_messages.cc
   v1::ForwardRequest request;
   return request.ParseFromString(call) && request.kind() == kKind;
 }
-
-}  // namespace
 
 ClusterMember SimulatedMember(NodeId id) {
   ClusterMember member;

@@ -72,6 +72,9 @@ struct SimNodeOptions {
   const SimArchiveOptions* archive = nullptr;  // null: it has none
 };
 
+// Whether a forwarded call asks if a transaction or bundle is still open.
+bool IsTransactionQuestion(const std::string& call);
+
 ClusterMember SimulatedMember(NodeId id);
 // A new cluster of the nodes 1, 2, ...: founding is not simulated.
 ClusterState FoundedCluster(std::size_t nodes);

@@ -14,7 +14,8 @@
 #include <fmt/ranges.h>
 
 #include "archive_checks.h"
-#include "parked_queue_drill.h"
+#include "bundle_drills.h"
+#include "drill.h"
 #include "seshat/cluster/clock_skew.h"
 #include "seshat/raft/group_preload.h"
 #include "seshat/v1/command.pb.h"
@@ -79,15 +80,6 @@ std::vector<std::string> CommandsOf(SimNode& node, const AppliedFact& fact) {
   return CommandsIn(node.disk().CurrentRecord(fact.group, fact.index).value_or(""));
 }
 
-std::optional<v1::ShardStep> StepIn(const std::string& bytes) {
-  DataCommand command;
-  v1::ShardStep step;
-  const bool is_step = DecodeDataCommand(bytes, command) && command.arguments.size() == 2 &&
-                       command.arguments[0] == kShardStep &&
-                       step.ParseFromString(std::string(command.arguments[1]));
-  return is_step ? std::optional(std::move(step)) : std::nullopt;
-}
-
 // For the trace.
 std::string DescribeCommand(const std::string& bytes) {
   if (const auto step = StepIn(bytes)) return step->ShortDebugString();
@@ -149,7 +141,7 @@ class ShardSimulation final : public SimWorld {
  private:
   void Begin() override {
     operator_->Start();
-    if (archive_) archive_->Start(nodes_);
+    if (archive_) archive_->Start(nodes_, /*uses_mset=*/options_.seed % 4 == 3);
   }
 
   // Shard 1 coordinates, and the system group tells the nodes where slots and replicas have moved.
@@ -360,7 +352,7 @@ class ShardSimulation final : public SimWorld {
     scheduler_.RunUntil(scheduler_.now() + std::chrono::milliseconds(200));
     clients_->Stop();
     Await([this] { return FindUnrest(); });
-    if (!archive_) return DrillBundles();
+    if (!archive_) return RunDrills();
     Await([this, committed = archive_->Committed()]() -> std::optional<std::string> {
       if (archive_->HasRestored(committed)) return std::nullopt;
       return "the archive is behind";
@@ -370,11 +362,12 @@ class ShardSimulation final : public SimWorld {
       scheduler_.RunUntil(scheduler_.now() + std::chrono::seconds(5));
   }
 
-  void DrillBundles() {
-    const std::vector<NodeId> members = map_->DesiredVoters();
-    SimNode& node = *nodes_[members[scheduler_.random().Below(members.size())].value() - 1];
+  void RunDrills() {
     if (report_.failure || !map_->moves.empty()) return;
-    if (const auto wrong = DrillParkedQueue(scheduler_, node, report_.shards)) Fail(*wrong);
+    const std::shared_ptr<const ClusterState> map = map_;  // a drill may replace it
+    if (const auto wrong = DrillBundles(scheduler_, network_, nodes_, *map, report_.shards))
+      Fail(*wrong);
+    Await([this] { return FindUnrest(); });
   }
 
   void Await(const std::function<std::optional<std::string>()>& find_obstacle) {

@@ -50,6 +50,7 @@ struct ShardCounts {
   std::uint64_t commits = 0;    // of clients' transactions across shards
   std::uint64_t bundles = 0;    // that shard 1 has ordered
   std::uint64_t contended = 0;  // transactions of ContentionStory
+  std::uint64_t drills = 0;     // of bundles, in which a trap has caught a message
   std::uint64_t restores = 0;
 };
 

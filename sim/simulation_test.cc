@@ -51,6 +51,7 @@ TEST(SimulationTest, ARunWithShardsMovesSlotsAndIsDecidedByItsSeed) {
   EXPECT_GT(report.shards.commits, 0u);
   EXPECT_GT(report.shards.bundles, 0u);
   EXPECT_GT(report.shards.contended, 100u);
+  EXPECT_GT(report.shards.drills, 0u);
   EXPECT_EQ(report.trace_hash, RunSimulation(options).trace_hash);
 }
 

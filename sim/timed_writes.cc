@@ -18,14 +18,19 @@ std::string TimedKey(std::size_t key) {
   return fmt::format("timed:{}", key);
 }
 
+std::string KeyOfMSet(std::size_t key, std::size_t number) {
+  return fmt::format("{{{}}}:{}", TimedKey(key), number);
+}
+
 bool HasBit(const std::string& value, std::size_t bit) {
   return bit / 8 < value.size() && (value[bit / 8] & (0x80 >> bit % 8)) != 0;
 }
 
 }  // namespace
 
-void TimedWrites::Start(std::vector<SimNode*> nodes) {
+void TimedWrites::Start(std::vector<SimNode*> nodes, bool uses_mset) {
   nodes_ = std::move(nodes);
+  uses_mset_ = uses_mset;
   for (std::size_t i = 0; i < kTimedClients; ++i) SendSoon();
 }
 
@@ -52,15 +57,24 @@ void TimedWrites::Send() {
     commands.push_back({"SET", std::string(kKeyBytesMax + 1, 'k'), "refused"});
   }
   write.keys.resize(1 + random.Below(2));
-  if (write.keys.size() > 1) commands.push_back({"MULTI"});
-  for (std::size_t& key : write.keys) {
+  for (std::size_t& key : write.keys)
     key = number / kWritesPerTimedKey * kTimedKeys + random.Below(kTimedKeys);
-    commands.push_back({"SETBIT", TimedKey(key), fmt::to_string(number % kWritesPerTimedKey), "1"});
-  }
-  if (write.keys.size() > 1) commands.push_back({"EXEC"});
+  write.is_mset = uses_mset_ && write.keys.size() > 1 && random.Chance(1, 2);
+  commands.append_range(CommandsOf(write, number));
   write.replies_awaited = commands.size();
   writes_.emplace_back(std::move(write)).connection->Send(std::move(commands));
   scheduler_.After(std::chrono::milliseconds(200), [this, number] { End(number); });
+}
+
+std::vector<CommandText> TimedWrites::CommandsOf(const Write& write, std::size_t number) {
+  if (write.is_mset) {
+    return {{"MSET", KeyOfMSet(write.keys[0], number), "1", KeyOfMSet(write.keys[1], number), "1"}};
+  }
+  const auto set_bit = [&](std::size_t key) -> CommandText {
+    return {"SETBIT", TimedKey(key), fmt::to_string(number % kWritesPerTimedKey), "1"};
+  };
+  if (write.keys.size() == 1) return {set_bit(write.keys[0])};
+  return {{"MULTI"}, set_bit(write.keys[0]), set_bit(write.keys[1]), {"EXEC"}};
 }
 
 void TimedWrites::End(std::size_t number) {
@@ -79,8 +93,12 @@ std::optional<std::string> TimedWrites::Judge(
   UnixMillis first_missing{INT64_MAX};  // when it was acknowledged
   for (std::size_t number = 0; number < writes_.size(); ++number) {
     const Write& write = writes_[number];
-    const bool is_present = HasBit(values[write.keys.front()], number % kWritesPerTimedKey);
-    if (is_present != HasBit(values[write.keys.back()], number % kWritesPerTimedKey)) {
+    const auto is_in = [&](std::size_t key) {
+      return write.is_mset ? !value_of(KeyOfMSet(key, number)).empty()
+                           : HasBit(values[key], number % kWritesPerTimedKey);
+    };
+    const bool is_present = is_in(write.keys.front());
+    if (is_present != is_in(write.keys.back())) {
       return fmt::format("has half of transaction {}", number);
     }
     if (is_present) last_present = write.sent;

@@ -29,6 +29,7 @@ void AddShards(const ShardCounts& more, ShardCounts& sum) {
   sum.commits += more.commits;
   sum.bundles += more.bundles;
   sum.contended += more.contended;
+  sum.drills += more.drills;
   sum.restores += more.restores;
 }
 
@@ -39,10 +40,10 @@ std::string DescribeShards(const ShardCounts& counts) {
   return fmt::format(
       "shards: {} moves of slots ({} splits, {} merges), {} moves of replicas, {} removals, {} "
       "joins, {} leaves, {} commits across shards, {} bundles, {} transactions on contended keys, "
-      "{} "
-      "restores\n",
+      "{} drills of bundles, {} restores\n",
       counts.moves, counts.splits, counts.merges, counts.placements, counts.removals, counts.joins,
-      counts.leaves, counts.commits, counts.bundles, counts.contended, counts.restores);
+      counts.leaves, counts.commits, counts.bundles, counts.contended, counts.drills,
+      counts.restores);
 }
 
 void Totals::Add(const SimReport& report) {
