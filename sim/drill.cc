@@ -40,7 +40,8 @@ const Drill::Client& Drill::Send(SimNode& node, std::vector<CommandText> command
   client.commands.append_range(commands);
   client.connection =
       node.Connect({[&client](Reply reply) { client.replies.push_back(std::move(reply)); }, [] {}});
-  if (scheduler_.prints_trace()) scheduler_.Print("a drill sends " + ShortText(commands), node.id());
+  if (scheduler_.prints_trace())
+    scheduler_.Print("a drill sends " + ShortText(commands), node.id());
   if (client.connection != nullptr) client.connection->Send(client.commands);
   return client;
 }
