@@ -107,7 +107,8 @@ Future<bool> Bundle::Order(std::vector<TransactionId> closed) {
   step.set_clock_correction(clock_correction_);
   for (const BundledUnit& unit : units_) {
     const std::optional<std::uint64_t> seen = unit.unit->text_changes();
-    if (seen && (!step.has_text_changes() || *seen < step.text_changes())) step.set_text_changes(*seen);
+    if (seen && (!step.has_text_changes() || *seen < step.text_changes()))
+      step.set_text_changes(*seen);
   }
   for (const TransactionId& id : closed) *step.add_closed() = ToProto(id);
   const CallResult<Reply> reply = co_await Persist(calls_, kFirstDataGroup, std::move(step));

@@ -84,12 +84,12 @@ Future<CallStatus> GuardedRound::FetchAndRun() {
   reader_.BeforeFetch([this, left = kFurtherFetchesMax]() mutable {
     return left-- > 0 && phase_ == Phase::kRunning && transaction_.failures().empty();
   });
-  const Future<CallStatus> ran = WaitingTask::Run(
-      calls_, {.runs_scripts = has_scripts, .may_wait = !reader_.HasAllReplicas()},
-      [this](WaitingTask& task) {
-        reader_.FetchThrough(&transaction_, &task);
-        return RunStages();
-      });
+  const Future<CallStatus> ran =
+      WaitingTask::Run(calls_, {.runs_scripts = has_scripts, .may_wait = !reader_.HasAllReplicas()},
+                       [this](WaitingTask& task) {
+                         reader_.FetchThrough(&transaction_, &task);
+                         return RunStages();
+                       });
   co_return co_await ran;
 }
 
@@ -110,7 +110,8 @@ CallStatus GuardedRound::RunStages() {
 Future<CallStatus> GuardedRound::Fetch() {
   const MonotonicTime begun_at = calls_.Now();
   const GroupReplica* const home = reader_.ReplicaOf(kFirstDataGroup);
-  const std::shared_ptr<const AppliedState> applied = home ? home->info->changes.applied() : nullptr;
+  const std::shared_ptr<const AppliedState> applied =
+      home ? home->info->changes.applied() : nullptr;
   if (applied == nullptr || applied->holds_expiry || applied->clock_shift) {
     co_return CallTurnedAway(TurnedAway::kElsewhere);
   }
@@ -142,8 +143,9 @@ Future<CallStatus> GuardedRound::Fetch() {
     is_usable &= fetched.has_clock_correction() && fetched.clock_correction() == clock_correction_;
     // To a shard that has given its slot away, a watched key looks changed.
     const ShardPlacement* const placement = reader_.table().state().FindShard(shard);
-    is_usable &= fetched.changed_watches().empty() ||
-                 (placement && !SlotSet::Decode(fetched.foreign_slots())->Overlaps(placement->slots));
+    is_usable &=
+        fetched.changed_watches().empty() ||
+        (placement && !SlotSet::Decode(fetched.foreign_slots())->Overlaps(placement->slots));
   }
   for (const auto& [its, named] : std::views::zip(runs_, shards)) {
     for (const GroupId shard : named) {
@@ -165,7 +167,8 @@ Status GuardedRound::RunStage(GuardedStage& stage, StageRun& its) {
       std::ranges::all_of(writes.writes() | std::views::values, ChangesOnlyKeys)) {
     MakeUnit(stage, run);
     unit_bytes_ += bytes;
-    stage.end = stage.unit->shares().empty() ? GuardedStage::End::kAnswered : GuardedStage::End::kGuarded;
+    stage.end =
+        stage.unit->shares().empty() ? GuardedStage::End::kAnswered : GuardedStage::End::kGuarded;
     return {};
   }
   // A script that was killed must not run again. The others of its stage are then sent anew.
@@ -173,7 +176,9 @@ Status GuardedRound::RunStage(GuardedStage& stage, StageRun& its) {
   stage.end = has_stopped ? GuardedStage::End::kAnswered : GuardedStage::End::kRefused;
   for (BatchCommand& command : stage.commands) {
     // An assignment would leave a string its buffer.
-    std::exchange(command.outcome, CommandOutcome::Applied(command.was_stopped ? *command.verdict : ReplyOf(TurnedAway::kBehind)));
+    std::exchange(command.outcome,
+                  CommandOutcome::Applied(command.was_stopped ? *command.verdict
+                                                              : ReplyOf(TurnedAway::kBehind)));
   }
   return {};
 }
@@ -181,7 +186,8 @@ Status GuardedRound::RunStage(GuardedStage& stage, StageRun& its) {
 void GuardedRound::MakeUnit(GuardedStage& stage, BatchRun& run) const {
   std::map<GroupId, v1::GuardedWrite> shares;
   const Guards& guards = run.rows().guards();
-  guards.Encode([&](Slot slot) -> v1::Guard& { return *shares[reader_.ShardOf(slot)].add_guards(); });
+  guards.Encode(
+      [&](Slot slot) -> v1::Guard& { return *shares[reader_.ShardOf(slot)].add_guards(); });
   bool grows = false;
   for (const BatchCommand& command : stage.commands) {
     grows = grows || command.needs_space;
@@ -191,7 +197,8 @@ void GuardedRound::MakeUnit(GuardedStage& stage, BatchRun& run) const {
     }
   }
   for (auto& [shard, write] : run.writes().writes()) {
-    for (const v1::Root& root : write.roots()) stage.written_keys.push_back(MarkOfRow(root.row_key()));
+    for (const v1::Root& root : write.roots())
+      stage.written_keys.push_back(MarkOfRow(root.row_key()));
     *shares[shard].mutable_write() = std::move(write);
   }
   std::size_t weight = guards.weight();

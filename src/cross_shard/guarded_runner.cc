@@ -19,8 +19,9 @@ constexpr std::size_t kStageBytesMax = 512 << 10;
 constexpr int kCostOfRefusal = 2;
 constexpr int kCreditMax = 64;
 constexpr int kCreditOfTrial = 16;
-// The locks of batches refuse guards, and those stages make further batches. To get out of that, all
-// nodes try again at the same moment: a multiple of a period, which doubles after each failed trial.
+// The locks of batches refuse guards, and those stages make further batches. To get out of that,
+// all nodes try again at the same moment: a multiple of a period, which doubles after each failed
+// trial.
 constexpr int kTrialDoublingsMax = 3;
 
 }  // namespace
@@ -108,7 +109,8 @@ Future<CallStatus> GuardedRunner::Serve() {
 
 std::vector<GuardedStage> GuardedRunner::TakeStages() {
   obstacles_->AddLeaderless();
-  const bool can_order = IsOpen() && !calls_.is_stopping() && !obstacles_->IsDown(kFirstDataGroup, false);
+  const bool can_order =
+      IsOpen() && !calls_.is_stopping() && !obstacles_->IsDown(kFirstDataGroup, false);
   const auto meets_obstacle = [&](const BatchCommand& command) {
     return obstacles_->Find(command) != nullptr;
   };
@@ -146,11 +148,12 @@ Future<CallStatus> GuardedRunner::Commit(std::shared_ptr<GuardedRound> round) {
     written_.keys.append_range(stage.written_keys);
     // Serve goes on only after the bundler has finished its step.
     auto on_end = calls_.lane().Bind(PromiseOf(commits.emplace_back()));
-    bundler_->Submit(stage.unit, 0, stage.awaits_run,
-                     [self, round, &stage, on_end = std::move(on_end)](UnitOutcome outcome) mutable {
-                       self->End(stage, std::move(outcome));
-                       on_end(CallStatus());
-                     });
+    bundler_->Submit(
+        stage.unit, 0, stage.awaits_run,
+        [self, round, &stage, on_end = std::move(on_end)](UnitOutcome outcome) mutable {
+          self->End(stage, std::move(outcome));
+          on_end(CallStatus());
+        });
   }
   std::ranges::sort(written_.keys);
   co_return co_await AwaitAll(commits);
@@ -165,7 +168,8 @@ void GuardedRunner::End(GuardedStage& stage, UnitOutcome outcome) {
   } else if (!outcome.error) {
     credit_ = std::min(credit_ + 1, kCreditMax);
     if (credit_ == kCreditMax) doublings_ = 0;
-    for (BatchCommand& command : stage.commands) outcome.computed.push_back(std::move(command.outcome));
+    for (BatchCommand& command : stage.commands)
+      outcome.computed.push_back(std::move(command.outcome));
   }
   if (credit_ <= 0) {
     const Duration period = calls_.env().options.guard_trial_period * (1 << doublings_);

@@ -1,4 +1,5 @@
-// Guards: stages that run on their client's node, and what may happen between the run and its order.
+// Guards: stages that run on their client's node, and what may happen between the run and its
+// order.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -120,7 +121,11 @@ TEST_F(GuardsTest, ABatchThatWritesUnderAGuardStrikesItsBundle) {
   ASSERT_EQ(Applied(3).shard.parts.size(), 1U);
 
   // A script that publishes needs the coordinator.
-  ASSERT_EQ(Await(other_, {"EVAL", "redis.call('publish', 'news', 1) return redis.call('set', KEYS[1], 'new')", "1", "a"}), "+OK\r\n");
+  ASSERT_EQ(
+      Await(other_,
+            {"EVAL", "redis.call('publish', 'news', 1) return redis.call('set', KEYS[1], 'new')",
+             "1", "a"}),
+      "+OK\r\n");
   Resume(2);
 
   EXPECT_EQ(client_.Received(), "$3\r\nnew\r\n");
@@ -152,7 +157,8 @@ TEST_F(GuardsTest, AKeyGetsAHigherRevisionThanItHadSinceTheRun) {
   Resume(3);
 
   ASSERT_EQ(Orders(), 1U);
-  const auto row = node_.store.Get(GroupId(3), ValueRowKey(RowKind::kValue, 0, "a"), ReadTier::kAnywhere);
+  const auto row =
+      node_.store.Get(GroupId(3), ValueRowKey(RowKind::kValue, 0, "a"), ReadTier::kAnywhere);
   EXPECT_GT(ReadHead(row->value).revision, last);
 }
 

@@ -91,7 +91,8 @@ std::vector<KeyMark> GuardedKeys(const v1::GuardedWrite& guarded) {
 }
 
 GuardCheck CheckGuards(Transaction& txn, const v1::GuardedWrite& guarded) {
-  if (guarded.clock_correction() != txn.rows().applied().clock_correction) return GuardCheck::kStale;
+  if (guarded.clock_correction() != txn.rows().applied().clock_correction)
+    return GuardCheck::kStale;
   for (RowReadAhead ahead = ReadRootsAhead(txn, guarded.guards());
        const v1::Guard& guard : guarded.guards()) {
     if (!Holds(txn, guard)) return GuardCheck::kStale;
@@ -102,7 +103,8 @@ GuardCheck CheckGuards(Transaction& txn, const v1::GuardedWrite& guarded) {
   Transaction watcher(txn.rows(), {.now = txn.now(), .due_is_gone = true});
   for (const v1::WatchedKey& watched : guarded.watched()) {
     watcher.SelectDatabase(static_cast<int>(watched.database()));
-    if (!watcher.IsUnchanged(watched.key(), Revision(watched.revision()))) return GuardCheck::kStale;
+    if (!watcher.IsUnchanged(watched.key(), Revision(watched.revision())))
+      return GuardCheck::kStale;
   }
   return GuardCheck::kCurrent;
 }

@@ -27,7 +27,7 @@ struct BatchCommand {
 
   std::optional<Reply> verdict = {};  // it does not run, and this is its reply
   std::uint64_t seed = 0;
-  bool was_stopped = false;  // its script was killed, and `verdict` says so
+  bool was_stopped = false;        // its script was killed, and `verdict` says so
   bool has_changed_watch = false;  // a shard says so
   CommandOutcome outcome = {};     // of the last run
 };

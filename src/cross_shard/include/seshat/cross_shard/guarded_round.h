@@ -23,10 +23,10 @@ struct GuardedStage {
 
   // Set by the round.
   enum class End {
-    kNotRun,     // the round has ended before
-    kRefused,    // it needs the coordinator
-    kAnswered,   // its outcomes are final, and depend on no key
-    kGuarded,  // its outcomes are final once `unit` is ordered
+    kNotRun,    // the round has ended before
+    kRefused,   // it needs the coordinator
+    kAnswered,  // its outcomes are final, and depend on no key
+    kGuarded,   // its outcomes are final once `unit` is ordered
   };
   End end = End::kNotRun;
   std::shared_ptr<Unit> unit = nullptr;

@@ -46,8 +46,8 @@ class GuardedRunner final : public GuardedCommands,
   StepTimeout timeout_;
   bool is_serving_ = false;
   ParkedPart written_;  // the keys that the last round has written, in all shards
-  int credit_;                         // for stages that are refused
-  int doublings_ = 0;  // of the time until the next trial
+  int credit_;          // for stages that are refused
+  int doublings_ = 0;   // of the time until the next trial
   std::atomic<MonotonicTime> closed_until_{MonotonicTime()};
 };
 
