@@ -15,7 +15,6 @@
 #include "seshat/keyspace/shard_state.h"
 #include "shard_writes.h"
 #include "slot_import.h"
-#include "staged_trees.h"
 #include "waiting/waiting_clients.h"
 
 namespace seshat {

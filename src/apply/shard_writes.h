@@ -51,4 +51,11 @@ void PutRoot(Keyspace& rows, Row& row, const v1::Root& root,
 // Pre: CheckWrite(write).
 void ApplyWrite(Transaction& txn, const v1::ShardWrite& write);
 
+// --- The pages of large values, which travel ahead of a decision (staged_trees.cc).
+
+// Replies with the number of the tree, or 0 if `id` does not hold its lock.
+Reply StagePages(Transaction& txn, const TransactionId& id, const v1::StagedPages& staged);
+// The transaction has ended. Removes its trees, except those that `applied` has taken.
+void EndStaging(Keyspace& rows, const TransactionId& id, const v1::ShardWrite& applied);
+
 }  // namespace seshat

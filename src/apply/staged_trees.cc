@@ -1,9 +1,10 @@
-#include "staged_trees.h"
-
+// The pages of large values, which a transaction across shards sends ahead of its decision. No root
+// leads to them until the decision is applied. Source: docs/design.md#writes-across-shards.
 #include <algorithm>
 #include <utility>
 
 #include "seshat/keyspace/key_layout.h"
+#include "shard_writes.h"
 
 namespace seshat {
 namespace {
