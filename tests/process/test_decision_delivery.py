@@ -1,6 +1,5 @@
 """A slow commit across shards must not multiply its own load."""
 
-import itertools
 import random
 import re
 
@@ -10,6 +9,9 @@ from slow_disk import SlowDisks
 SYNC_MS = 700  # longer than the age at which a decision counts as abandoned
 VALUE_BYTES = 4000
 KEYS = [f"{{a}}{i}" for i in range(50)]  # in shard 2; the key b is in shard 1
+# A script that publishes needs the coordinator.
+STORE = ("redis.call('publish', 'news', 1) "
+         "for i, key in ipairs(KEYS) do redis.call('set', key, ARGV[i]) end return 1")
 
 
 def logged_bytes(node):
@@ -28,8 +30,7 @@ def test_slow_disks_do_not_make_every_replica_deliver_a_decision_again(tmp_path)
 
     def logged_copies(node):
         client, before = node.client(socket_timeout=60), logged_bytes(node)
-        # Unlike MSET, this needs the coordinator.
-        assert client.execute_command("MSETEX", len(values), *itertools.chain(*values.items()))
+        assert client.eval(STORE, len(values), *values, *values.values())
         # These follow the delivery, the removal of the decision, and any repeated delivery.
         for key in "{a}count", "{b}count", "{a}count":
             client.incr(key)
