@@ -90,10 +90,10 @@ TEST_F(GuardsTest, APageIsGuardedEvenIfItsRootStaysTheSame) {
   client_.Run({"XREADGROUP", "GROUP", "group", "first", "STREAMS", "a", ">"});
   client_.Run({"XCLAIM", "a", "group", "other", "0", "9-0", "JUSTID"});
   Stall(3);
-  client_.Run({"EVAL",
-               "redis.call('set', KEYS[2], 1) "
-               "return redis.call('xpending', KEYS[1], 'group', '-', '+', 1)[1][2]",
-               "2", "a", "c"});
+  const std::string first_owner =
+      "redis.call('set', KEYS[2], 1) "
+      "return redis.call('xpending', KEYS[1], 'group', '-', '+', 1)[1][2]";
+  client_.Run({"EVAL", first_owner, "2", "a", "c"});
 
   Interpose(3, {"XCLAIM", "a", "group", "other", "0", "1-0", "JUSTID"});
   Resume(3);
