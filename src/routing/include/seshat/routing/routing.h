@@ -91,7 +91,7 @@ class GuardedCommands {
  public:
   virtual ~GuardedCommands() = default;
 
-  // False: for now, they are better sent to the coordinator.
+  // False: too many stages have conflicted lately, so they go to the coordinator.
   virtual bool IsOpen() const = 0;
   // As UnitBundler::Submit, for encoded commands with their origins.
   virtual void Submit(std::vector<std::string> commands, std::size_t room, bool awaits_run,
