@@ -273,8 +273,8 @@ TEST_F(StrangePeerTest, HandshakesOverTheirNumberWaitAtTheDoor) {
 
   silent.socket.non_blocking(true);
   asio::error_code error;
-  char byte = 0;
-  silent.socket.read_some(asio::buffer(&byte, 1), error);
+  std::string signs_of_life;
+  asio::read(silent.socket, asio::dynamic_buffer(signs_of_life), error);
   EXPECT_EQ(error, asio::error::eof) << "the second was heard while the first had the only place";
   a.Dial(b);
 
