@@ -391,11 +391,12 @@ void GroupDriverImpl::Step(Message& message, MonotonicTime now) {
   const bool has_time = time.value > 0;
   const bool is_heartbeat = type == MessageType::kHeartbeatRequest;
   if ((is_heartbeat || type == MessageType::kAppendRequest) && from == core_.leader()) {
-    if (is_heartbeat && has_time) group_.time.OnLeaderTime(time, now);
+    if (is_heartbeat && has_time) group_.time.OnLeaderTime(time, term, now);
     known_commit_ = std::max(known_commit_, commit);
     if (commit_at_start_ == LogIndex{}) commit_at_start_ = commit;
   } else if (type == MessageType::kReadIndexResponse && has_time && from == core_.leader()) {
-    group_.time.OnLeaderTime(time, now);  // a caller that has caught up may read the clock next
+    // A caller that has caught up may read the clock next.
+    group_.time.OnLeaderTime(time, term, now);
   } else if (type == MessageType::kVoteResponse && has_time && !is_late_vote) {
     group_.time.OnVoterTime(time, now);
   } else if (type == MessageType::kHeartbeatResponse && has_time && group_.IsLeader()) {

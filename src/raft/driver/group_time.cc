@@ -103,15 +103,22 @@ std::int64_t GroupTime::SkewMs(UnixMillis wall, MonotonicTime now) {
   return ToMillis(time_).value + ToMillis(offset_).value - ToMillis(SinceEpoch(wall)).value;
 }
 
-void GroupTime::OnLeaderTime(UnixMillis time, MonotonicTime now) {
+void GroupTime::OnVote(Term term) {
+  MutexLock lock(mutex_);
+  term_ = term;
+}
+
+void GroupTime::OnLeaderTime(UnixMillis time, Term term, MonotonicTime now) {
   MutexLock lock(mutex_);
   Advance(now);
   const Duration told = std::max(SinceEpoch(time), SinceEpoch(applied_));
   // A word that was long on its way says less than what was reckoned since the one before. That is
-  // given up only as far as reckoning can be wrong.
+  // given up only as far as reckoning can be wrong. However, a leader that was elected without this
+  // node may have set the time anew. Its own voters keep the time from going back.
   const Duration reckoned = time_ - (at_ - led_at_) / 100 * kReckoningPercent;
-  const bool is_late = is_known_ && reckoned > told && reckoned < told + kLateMax;
+  const bool is_late = is_known_ && term == term_ && reckoned > told && reckoned < told + kLateMax;
   time_ = is_late ? reckoned : told;
+  term_ = term;
   led_at_ = at_;
   correction_ = Duration(0);
   is_known_ = true;

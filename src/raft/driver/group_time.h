@@ -38,8 +38,10 @@ class GroupTime {
   void OnApplied(UnixMillis stamp, MonotonicTime now);
   // The state machine has this clock and offset now.
   void OnState(UnixMillis clock, std::int64_t offset_ms, MonotonicTime now);
-  // The present leader says what time it is.
-  void OnLeaderTime(UnixMillis time, MonotonicTime now);
+  // This node tells its time to the candidate that it votes for in `term`.
+  void OnVote(Term term);
+  // The leader of `term` says what time it is.
+  void OnLeaderTime(UnixMillis time, Term term, MonotonicTime now);
   // A voter says so to a candidate. No leader before can have counted further than the voters that
   // elect the next one have by now: its lease was over before they voted.
   void OnVoterTime(UnixMillis time, MonotonicTime now);
@@ -67,6 +69,7 @@ class GroupTime {
   bool is_known_ SESHAT_GUARDED_BY(mutex_) = false;
   UnixMillis applied_ SESHAT_GUARDED_BY(mutex_);    // the highest stamp
   MonotonicTime led_at_ SESHAT_GUARDED_BY(mutex_);  // the leader's last word, or this node's own
+  Term term_ SESHAT_GUARDED_BY(mutex_);             // whose leader counts on from `time_`
   Duration offset_ SESHAT_GUARDED_BY(mutex_);       // wall time minus stamp
   // Since when a majority's wall clocks are known.
   std::optional<MonotonicTime> answered_at_ SESHAT_GUARDED_BY(mutex_);

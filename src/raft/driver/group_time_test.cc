@@ -35,8 +35,8 @@ class GroupTimeTest : public testing::Test {
     }
     time.Steer(Voters(voters), AtMs(ms), NodeId(1));
   }
-  void HearLeader(std::int64_t ms, std::int64_t says) {
-    time.OnLeaderTime(UnixMillis{kEpoch + says}, AtMs(ms));
+  void HearLeader(std::int64_t ms, std::int64_t says, Term term = Term(1)) {
+    time.OnLeaderTime(UnixMillis{kEpoch + says}, term, AtMs(ms));
   }
 
   GroupTime time{UnixMillis{kEpoch}, AtMs(0)};
@@ -55,6 +55,17 @@ TEST_F(GroupTimeTest, AWordThatComesLateHardlyTakesBackWhatWasReckoned) {
   HearLeader(1000, 100);
 
   EXPECT_EQ(Now(1000), 970);
+}
+
+TEST_F(GroupTimeTest, OnlyALeaderThatWasElectedWithoutThisNodeMayHaveSetTheTimeAnew) {
+  HearLeader(0, 0);
+  time.OnVote(Term(2));
+
+  HearLeader(1000, 100, Term(2));
+  EXPECT_EQ(Now(1000), 970);
+
+  HearLeader(2000, 200, Term(3));
+  EXPECT_EQ(Now(2000), 200);
 }
 
 TEST_F(GroupTimeTest, TheLeadersWordOverridesAClockThatRunsFasterThanTheLeaders) {
@@ -243,7 +254,7 @@ TEST(GroupTimePropertyTest, WhateverWallClocksDoItsPaceIsWithinAHundredthOfTheMo
   for (std::uint64_t seed = 0; seed < 200; ++seed) {
     Random random(seed);
     GroupTime time(UnixMillis{kEpoch}, AtMs(0));
-    time.OnLeaderTime(UnixMillis{kEpoch}, AtMs(0));
+    time.OnLeaderTime(UnixMillis{kEpoch}, Term(1), AtMs(0));
     std::int64_t now = 0;
     std::int64_t last = kEpoch;
     for (int step = 0; step < 200; ++step) {

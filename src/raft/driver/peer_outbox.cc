@@ -42,6 +42,9 @@ void PeerOutbox::AddDriverFields(Message& message) {
   } else if (message.type == MessageType::kVoteResponse ||
              (message.type == MessageType::kReadIndexResponse && !message.reject)) {
     message.leader_time = group_.time.Current(group_.Now());
+    if (message.type == MessageType::kVoteResponse && !message.reject) {
+      group_.time.OnVote(message.term);
+    }
   } else if (message.type == MessageType::kHeartbeatResponse) {
     message.leader_time = group_.WallReading();
     if (group_.ports.fitness != nullptr) message.log_sync = group_.ports.fitness->sync_latency();
