@@ -303,7 +303,7 @@ void PeerDialer::OnStreamEnd(OutboundStream& stream, const Error& why) {
   const TransportOptions& options = context_->options;
   const MonotonicTime now = context_->clock.Now();
   const bool is_permanent = why.code() == ErrorCode::kPermissionDenied;
-  bool was_active = false;
+  LinkEvent::Kind kind = LinkEvent::Kind::kDialFailed;
   std::string detail;
   {
     MutexLock lock(mutex_);
@@ -311,8 +311,9 @@ void PeerDialer::OnStreamEnd(OutboundStream& stream, const Error& why) {
     LinkSlot* const slot = FindLink(stream);
     if (slot == nullptr) return;
     const Link& link = **slot;
-    was_active = slot == &active_;
-    has_lost_link_ = has_lost_link_ || was_active;
+    if (slot == &active_) kind = LinkEvent::Kind::kDisconnected;
+    if (slot == &relayed_) kind = LinkEvent::Kind::kRelayFailed;
+    has_lost_link_ = has_lost_link_ || slot == &active_;
     if (link.relay == kNoNode) {
       detail = fmt::format("{}: {}", address_, why.message());
       const bool has_timed_out =
@@ -327,8 +328,7 @@ void PeerDialer::OnStreamEnd(OutboundStream& stream, const Error& why) {
     if (slot != &relayed_ && !active_) refusal_ = stream.refusal();
     Drop(*slot, why);
   }
-  context_->Report(was_active ? LinkEvent::Kind::kDisconnected : LinkEvent::Kind::kDialFailed,
-                   peer_, std::move(detail));
+  context_->Report(kind, peer_, std::move(detail));
 }
 
 Duration PeerDialer::Backoff(std::uint32_t failures, bool permanent) const {

@@ -13,6 +13,8 @@ LogText TextOf(LinkEvent::Kind kind) {
       return "lost a peer";
     case LinkEvent::Kind::kDialFailed:
       return "cannot reach a peer";
+    case LinkEvent::Kind::kRelayFailed:
+      return "cannot use a relay";
     case LinkEvent::Kind::kRefusedInbound:
       return "refused a peer";
   }
@@ -51,6 +53,8 @@ LogLevel LinkLog::LevelOf(const LinkEvent& event) {
     return event.kind == kDisconnected ? LogLevel::kInfo : LogLevel::kDebug;
   }
   if (event.kind == kDisconnected) return LogLevel::kWarn;
+  // If the direct link is down, it has its own warning.
+  if (event.kind == kRelayFailed) return LogLevel::kInfo;
   // An operator has added this member, and has yet to start it.
   const ClusterMember* const member = state->FindMember(event.peer);
   if (member != nullptr && member->store_id.empty() && !warns_from_.contains(event.peer)) {

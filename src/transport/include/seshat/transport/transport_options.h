@@ -29,6 +29,7 @@ struct LinkEvent {
     kConnected,       // this node can send to the peer
     kDisconnected,    // a link that was up has broken; it is dialled again
     kDialFailed,      // an attempt to reach the peer failed; it is tried again with back-off
+    kRelayFailed,     // likewise through another node; the direct link may only be slow
     kRefusedInbound,  // somebody who claims to be `peer` was refused at our door
   };
   Kind kind = Kind::kConnected;
