@@ -94,6 +94,7 @@ ServiceOptions OptionsOfService(const SimNodeOptions& node, std::uint64_t start)
   options.leaderless_wait = std::chrono::milliseconds(is_hasty ? 300 : 2000);
   // Nearly all keys are hot here, and guards would hardly be used.
   options.guard_trial_period = std::chrono::milliseconds(is_hasty ? 5 : 100);
+  options.large_bundle_units = 2;
   options.leases = node.leases;
   options.proposals_max = ProposalsMax(node);
   options.proposal_bytes_max = ProposalBytesMax(node);

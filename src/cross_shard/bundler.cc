@@ -18,22 +18,10 @@ constexpr Duration kRunDelayMax = std::chrono::milliseconds(100);
 
 }  // namespace
 
-Bundler::Bundler(ShardCalls calls)
-    : calls_(std::move(calls)), obstacles_(std::make_shared<Obstacles>(calls_, [] {})) {}
-
 void Bundler::Submit(std::shared_ptr<const Unit> unit, std::size_t room, bool awaits_run,
                      UniqueFunction<void(UnitOutcome)> done) {
   awaits_run = awaits_run || !unit->is_blind();
-  BundledUnit next{std::move(unit), room, awaits_run, std::move(done)};
-  calls_.lane().Push([self = shared_from_this(), queued = std::move(next)]() mutable {
-    if (self->delay_.IsActive(self->calls_.Now())) {
-      self->delay_.OnRequest(true);
-    } else {
-      self->delay_.OnLateRequests(1);
-    }
-    self->queue_.push_back(std::move(queued));
-    self->Wake();
-  });
+  Enqueue({std::move(unit), room, awaits_run, std::move(done)});
 }
 
 void Bundler::ExpectUnits(bool are_expected) {
@@ -48,43 +36,24 @@ Future<CallStatus> Bundler::RunAnswered() {
   co_return CallStatus();
 }
 
-void Bundler::Wake() {
-  if (is_serving_ || delay_.IsActive(calls_.Now())) return;
-  if (queue_.empty()) {
-    if (unrun_ != nullptr && !expects_units_) Run(std::move(unrun_));
-    return;
-  }
-  is_serving_ = true;
-  // After the units that have arrived in the same turn.
-  calls_.lane().Push([self = shared_from_this()] { self->Serve(); });
+void Bundler::OnTurn(bool has_units) {
+  if (!has_units && unrun_ != nullptr && !expects_units_) Run(std::move(unrun_));
 }
 
-Future<CallStatus> Bundler::Serve() {
-  const std::shared_ptr<Bundler> self = shared_from_this();
-  std::vector<BundledUnit> units = TakeUnits();
-  if (const std::size_t count = units.size(); count > 0) {
-    const MonotonicTime begun_at = calls_.Now();
-    delay_.OnSent();
-    // A bundle that is stuck goes on beside the next ones.
-    const CallTimeout timeout(calls_, begun_at + (2 * timeout_.value()));
-    const CallStatus sent = co_await timeout.Watch(Send(std::move(units)));
-    timeout_.Adapt(calls_.Now() - begun_at, sent.has_value(), calls_.env().options);
-    delay_.OnAnswered(count, begun_at, calls_.Now());
-  }
-  is_serving_ = false;
-  if (delay_.IsActive(calls_.Now())) {
-    calls_.lane().PushAt(delay_.until(), [weak = weak_from_this()] {
-      if (const auto alive = weak.lock()) alive->Wake();
-    });
-  }
-  Wake();
-  co_return CallStatus();
+Future<CallStatus> Bundler::ServeRound(std::vector<BundledUnit> units) {
+  const auto spans_shards = [](const BundledUnit& each) { return each.unit->shares().size() > 1; };
+  const auto spanning = static_cast<std::size_t>(std::ranges::count_if(units, spans_shards));
+  has_traffic_ = spanning >= calls_.env().options.large_bundle_units;
+  const MonotonicTime begun_at = calls_.Now();
+  // A bundle that is stuck goes on beside the next ones.
+  const CallTimeout timeout(calls_, begun_at + (2 * timeout_.value()));
+  const CallStatus sent = co_await timeout.Watch(Send(std::move(units)));
+  timeout_.Adapt(calls_.Now() - begun_at, sent.has_value(), calls_.env().options);
+  co_return sent;
 }
 
-std::vector<BundledUnit> Bundler::TakeUnits() {
-  obstacles_->AddLeaderless();
-  // Without shard 1, parked keys would be of no use to anybody until it is back.
-  const bool can_order = !calls_.is_stopping() && !obstacles_->IsDown(kFirstDataGroup, false);
+std::vector<BundledUnit> Bundler::TakeRequests() {
+  const bool can_order = CanOrder();
   const auto is_down = [&](const Unit::Share& share) {
     return obstacles_->IsDown(share.shard, share.grows);
   };
@@ -128,7 +97,7 @@ Future<CallStatus> Bundler::Send(std::vector<BundledUnit> units) {
   if (bundle->may_run_later() && unrun_ == nullptr) {
     answered_ = unrun_ = bundle;
     if (expects_units_) RunSoon();
-    Wake();  // if this bundle was so slow that Serve has gone on without it
+    Wake();  // if this bundle was so slow that the loop has gone on without it
   } else {
     std::ignore = co_await Run(bundle);
   }

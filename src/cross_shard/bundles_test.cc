@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <deque>
 #include <initializer_list>
 
 #include "seshat/base/wire_format.h"
@@ -113,6 +114,32 @@ TEST_F(BundlesTest, BlindWritesAreAnsweredWhenOrderedAndRunWithTheNextBundle) {
   AwaitUpkeep();
   EXPECT_THAT(client_.Received(), HasSubstr("\r\na\r\n"));
   EXPECT_EQ(client_.Run({"MGET", "a", "c"}), "*2\r\n$1\r\n3\r\n$1\r\n2\r\n");
+}
+
+TEST_F(BundlesTest, AWriteOfSeveralSlotsInOneShardJoinsOnlyLargeBundles) {
+  const Words in_one_shard = {"MSET", "a", "1", "d", "1"};
+  const auto joins = [&](std::size_t other_clients, const Words& command) {
+    groups_[1]->applies_at_once = false;
+    std::deque<TestClient> clients;
+    other_.Run({"MSET", "b", "1", "c", "1"});  // the others gather behind it
+    for (std::size_t i = 0; i < other_clients; ++i) {
+      clients.emplace_back(node_).Run({"MSET", "b", "1", "c", "1"});
+    }
+    groups_[1]->ApplyAll();
+    Pass(1);
+    const bool has_waited = client_.Run(command).empty();
+    groups_[1]->applies_at_once = true;
+    groups_[1]->ApplyAll();
+    AwaitUpkeep();
+    EXPECT_EQ(client_.Received(), has_waited ? "+OK\r\n" : "");
+    other_.Received();
+    return has_waited;
+  };
+
+  EXPECT_TRUE(joins(20, in_one_shard));
+  EXPECT_FALSE(joins(2, in_one_shard));
+  EXPECT_FALSE(joins(20, {"MSET", "a", "1", "{a}2", "1"}));
+  EXPECT_EQ(client_.Run({"GET", "d"}), "$1\r\n1\r\n");
 }
 
 TEST_F(BundlesTest, AWriteThatMayFailIsNotBlind) {

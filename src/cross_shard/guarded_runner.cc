@@ -28,10 +28,9 @@ constexpr int kTrialDoublingsMax = 3;
 
 GuardedRunner::GuardedRunner(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts,
                              std::shared_ptr<Bundler> bundler)
-    : calls_(std::move(calls)),
+    : RoundLoop(std::move(calls)),
       scripts_(std::move(scripts)),
       bundler_(std::move(bundler)),
-      obstacles_(std::make_shared<Obstacles>(calls_, [] {})),
       credit_(kCreditMax) {}
 
 void GuardedRunner::Submit(std::vector<std::string> commands, std::size_t room, bool awaits_run,
@@ -50,67 +49,34 @@ void GuardedRunner::Submit(std::vector<std::string> commands, std::size_t room, 
       return stage.done({.is_refused = true});
     }
   }
-  calls_.lane().Push([self = shared_from_this(), queued = std::move(stage)]() mutable {
-    if (self->delay_.IsActive(self->calls_.Now())) {
-      self->delay_.OnRequest(true);
-    } else {
-      self->delay_.OnLateRequests(1);
-    }
-    self->queue_.push_back(std::move(queued));
-    self->Wake();
-  });
+  Enqueue(std::move(stage));
 }
 
-void GuardedRunner::Wake() {
-  if (is_serving_ || delay_.IsActive(calls_.Now())) return;
-  is_serving_ = !queue_.empty();
-  bundler_->ExpectUnits(is_serving_);
-  // After the stages that have arrived in the same turn.
-  if (is_serving_) calls_.lane().Push([self = shared_from_this()] { self->Serve(); });
-}
-
-Future<CallStatus> GuardedRunner::Serve() {
-  const std::shared_ptr<GuardedRunner> self = shared_from_this();
-  std::vector<GuardedStage> stages = TakeStages();
-  if (const std::size_t count = stages.size(); count > 0) {
-    const MonotonicTime begun_at = calls_.Now();
-    delay_.OnSent();
-    // Neither a shard that is stuck nor another shard's long script holds up the stages for long.
-    const MonotonicTime until = begun_at + (2 * timeout_.value());
-    const CallTimeout timeout(calls_, until);
-    const auto names_written_key = std::bind_front(&GuardedRunner::NamesWrittenKey, this);
-    if (std::ranges::any_of(stages, names_written_key)) {
-      std::ignore = co_await timeout.Watch(bundler_->RunAnswered());
-    }
-    const auto round = std::make_shared<GuardedRound>(calls_, scripts_, std::move(stages),
-                                                      obstacles_->Avoided(), timeout_.value());
-    const CallStatus ran = co_await round->Run(until);
-    timeout_.Adapt(calls_.Now() - begun_at, ran.has_value(), calls_.env().options);
-    for (const auto& [shard, failure] : round->failures()) {
-      if (!failure.IsTurnedAway()) obstacles_->Add(shard, failure);
-    }
-    if (ran) {
-      const CallTimeout commit_timeout(calls_, calls_.Now() + (2 * timeout_.value()));
-      std::ignore = co_await commit_timeout.Watch(Commit(round));
-    } else {
-      for (GuardedStage& stage : round->stages()) End(stage, {.is_refused = true});
-    }
-    delay_.OnAnswered(count, begun_at, calls_.Now());
+Future<CallStatus> GuardedRunner::ServeRound(std::vector<GuardedStage> stages) {
+  const MonotonicTime begun_at = calls_.Now();
+  // Neither a shard that is stuck nor another shard's long script holds up the stages for long.
+  const MonotonicTime until = begun_at + (2 * timeout_.value());
+  const CallTimeout timeout(calls_, until);
+  if (std::ranges::any_of(stages, std::bind_front(&GuardedRunner::NamesWrittenKey, this))) {
+    std::ignore = co_await timeout.Watch(bundler_->RunAnswered());
   }
-  is_serving_ = false;
-  if (delay_.IsActive(calls_.Now())) {
-    calls_.lane().PushAt(delay_.until(), [weak = weak_from_this()] {
-      if (const auto alive = weak.lock()) alive->Wake();
-    });
+  const auto round = std::make_shared<GuardedRound>(calls_, scripts_, std::move(stages),
+                                                    obstacles_->Avoided(), timeout_.value());
+  const CallStatus ran = co_await round->Run(until);
+  timeout_.Adapt(calls_.Now() - begun_at, ran.has_value(), calls_.env().options);
+  for (const auto& [shard, failure] : round->failures()) {
+    if (!failure.IsTurnedAway()) obstacles_->Add(shard, failure);
   }
-  Wake();
-  co_return CallStatus();
+  if (!ran) {
+    for (GuardedStage& stage : round->stages()) End(stage, {.is_refused = true});
+    co_return ran;
+  }
+  const CallTimeout commit_timeout(calls_, calls_.Now() + (2 * timeout_.value()));
+  co_return co_await commit_timeout.Watch(Commit(round));
 }
 
-std::vector<GuardedStage> GuardedRunner::TakeStages() {
-  obstacles_->AddLeaderless();
-  const bool can_order =
-      IsOpen() && !calls_.is_stopping() && !obstacles_->IsDown(kFirstDataGroup, false);
+std::vector<GuardedStage> GuardedRunner::TakeRequests() {
+  const bool can_order = IsOpen() && CanOrder();
   const auto meets_obstacle = [&](const BatchCommand& command) {
     return obstacles_->Find(command) != nullptr;
   };
@@ -146,7 +112,7 @@ Future<CallStatus> GuardedRunner::Commit(std::shared_ptr<GuardedRound> round) {
     }
     if (!stage.done) continue;
     written_.keys.append_range(stage.written_keys);
-    // Serve goes on only after the bundler has finished its step.
+    // The loop goes on only after the bundler has finished its step.
     auto on_end = calls_.lane().Bind(PromiseOf(commits.emplace_back()));
     bundler_->Submit(
         stage.unit, 0, stage.awaits_run,

@@ -204,17 +204,25 @@ bool WriteStage::JoinBundle() {
   // The shards would not know the numbers by which a client's own writes are told apart.
   const bool is_plain = first().session == lane().session() && setup().noloop_client == 0;
   const int left = std::exchange(bundles_left_, 0);
-  if (!is_coordinated() || left == 0 || !is_plain || !keeps_all_replies_ ||
-      table().shards().size() == 1) {
+  if (left == 0 || !is_plain || !keeps_all_replies_ || table().shards().size() == 1) return false;
+  if (!is_coordinated() &&
+      !(may_join_traffic_ && routing().bundler->HasTraffic() && !routing().events->wants_keys())) {
     return false;
   }
   auto unit = std::make_shared<Unit>();
-  const ShardOfSlot shard_of = [&](Slot slot) { return table().ShardOf(slot); };
+  std::optional<Slot> last_slot;
+  bool spans_slots = false;
+  const ShardOfSlot shard_of = [&](Slot slot) {
+    spans_slots = spans_slots || std::exchange(last_slot, slot).value_or(slot) != slot;
+    return table().ShardOf(slot);
+  };
   const auto add = [&](const Open& open) {
     const std::string_view command = std::string_view(open.command).substr(0, open.origin_at);
     return unit->Add(command, shard_of, table().state().limits);
   };
   if (!std::ranges::all_of(open_, add)) unit = nullptr;
+  // Keys in several slots share a shard only by chance. Those in one slot keep their single round.
+  if (!is_coordinated() && (unit == nullptr || !spans_slots)) return false;
   if (unit == nullptr && (has_messages() || !routing().guarded->IsOpen())) return false;
   is_in_flight_ = true;
   UniqueFunction<void(UnitOutcome)> done =
@@ -451,7 +459,7 @@ void WriteStage::PublishAndFinish() {
 }
 
 void WriteStage::OnFinished() {
-  if (!is_coordinated()) return;
+  if (!is_coordinated() && !is_bundled_) return;
   const auto has_run = [](const Stage::Answer& answer) { return !answer.reply.IsError(); };
   const auto count = static_cast<std::size_t>(std::ranges::count_if(answers_, has_run));
   if (is_bundled_) {

@@ -375,6 +375,7 @@ void Dispatcher::AddWrite(const ShardRoute* route, const CommandSpec& spec, Unse
   } else if (stage_ == nullptr) {
     writes_ = BeginStage<WriteStage>(table_, *route);
     writes_->Reserve(requests_left_);
+    writes_->AllowBundle();
   }
   if (fan_out_ != nullptr) return fan_out_->Add(spec, *route, std::move(command));
   writes_->Add(spec, std::move(command));

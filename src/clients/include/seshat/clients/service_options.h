@@ -72,6 +72,8 @@ struct ServiceOptions {
   std::size_t parked_commands_max = 1024;
   Duration request_timeout = std::chrono::seconds(30);
   Duration guard_trial_period = std::chrono::seconds(2);  // see GuardedRunner
+  // A bundle with so many units across shards calls most shards anyway, so others may join it.
+  std::size_t large_bundle_units = 8;
   Duration state_comparison_interval = std::chrono::seconds(60);
   // In flight to one peer, and through the log of one shard. Further stages wait in order.
   std::size_t forward_bytes_max = 64 << 20;

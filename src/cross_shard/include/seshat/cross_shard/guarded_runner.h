@@ -5,7 +5,6 @@
 #pragma once
 
 #include <atomic>
-#include <deque>
 #include <memory>
 #include <string>
 #include <vector>
@@ -17,8 +16,7 @@ namespace seshat {
 
 // Threads: IsOpen and Submit are thread-safe; the rest is owned by the lane's executor, which must
 // be the bundler's.
-class GuardedRunner final : public GuardedCommands,
-                            public std::enable_shared_from_this<GuardedRunner> {
+class GuardedRunner final : public GuardedCommands, public RoundLoop<GuardedRunner, GuardedStage> {
  public:
   GuardedRunner(ShardCalls calls, std::shared_ptr<ScriptRunner> scripts,
                 std::shared_ptr<Bundler> bundler);
@@ -28,23 +26,19 @@ class GuardedRunner final : public GuardedCommands,
               UniqueFunction<void(UnitOutcome)> done) override;
 
  private:
-  void Wake();
-  Future<CallStatus> Serve();
+  friend RoundLoop;
+  void OnTurn(bool has_stages) { bundler_->ExpectUnits(has_stages); }
   // Refuses those that need a shard that is down.
-  std::vector<GuardedStage> TakeStages();
+  std::vector<GuardedStage> TakeRequests();
+  Future<CallStatus> ServeRound(std::vector<GuardedStage> stages);
+
   bool NamesWrittenKey(const GuardedStage& stage) const;
   // Answers the stages of a round that has run.
   Future<CallStatus> Commit(std::shared_ptr<GuardedRound> round);
   void End(GuardedStage& stage, UnitOutcome outcome);
 
-  const ShardCalls calls_;
   const std::shared_ptr<ScriptRunner> scripts_;
   const std::shared_ptr<Bundler> bundler_;
-  const std::shared_ptr<Obstacles> obstacles_;
-  std::deque<GuardedStage> queue_;
-  BatchDelay delay_{128};
-  StepTimeout timeout_;
-  bool is_serving_ = false;
   ParkedPart written_;  // the keys that the last round has written, in all shards
   int credit_;          // for stages that are refused
   int doublings_ = 0;   // of the time until the next trial

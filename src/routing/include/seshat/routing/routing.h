@@ -83,6 +83,8 @@ class UnitBundler {
   // it is ordered.
   virtual void Submit(std::shared_ptr<const Unit> unit, std::size_t room, bool awaits_run,
                       UniqueFunction<void(UnitOutcome)> done) = 0;
+  // Whether large bundles follow one another, so that one more unit costs less than a call.
+  virtual bool HasTraffic() const = 0;
 };
 
 // Where the stages across shards go that no Unit can take as they are (GuardedRunner).

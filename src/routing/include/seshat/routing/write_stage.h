@@ -57,6 +57,9 @@ class WriteStage final : public Stage, private LeaderClient {
   bool is_coordinated() const override { return kind_ == ForwardKind::kCoordinated; }
   // Before Launch: all its commands go to the coordinator. False: one of them may not.
   bool SendToCoordinator();
+  // Before Launch: it is all that its client has under way, so it may join a bundle even if its
+  // keys are in one shard.
+  void AllowBundle() { may_join_traffic_ = true; }
 
   // Of its first and its last command. Pre: it has not been launched.
   const CommandNumber& first() const { return open_.front().number; }
@@ -92,7 +95,7 @@ class WriteStage final : public Stage, private LeaderClient {
   MonotonicTime deadline() const override { return deadline_; }
   void OnDeadline() override;
 
-  // Has a stage across shards join a bundle of this node. False: it needs the coordinator.
+  // Has the stage join a bundle of this node. False: it needs its shard, or the coordinator.
   bool JoinBundle();
   // `unit` is null if the stage has run under guards.
   void OnBundled(const Unit* unit, UnitOutcome outcome);
@@ -149,6 +152,7 @@ class WriteStage final : public Stage, private LeaderClient {
   MonotonicTime deadline_ = started_at() + env().options.request_timeout;
   bool is_in_flight_ = false;  // proposed or forwarded
   int bundles_left_ = 3;       // that it may still join
+  bool may_join_traffic_ = false;
   bool is_bundled_ = false;
   bool has_forwarded_scripts_ = false;
   bool awaits_delivery_ = false;
