@@ -148,18 +148,33 @@ TEST_F(GuardsTest, AWatchedKeyIsGuardedUntilTheOrder) {
   EXPECT_EQ(client_.Run({"GET", "c"}), "$1\r\n1\r\n");
 }
 
-TEST_F(GuardsTest, AKeyGetsAHigherRevisionThanItHadSinceTheRun) {
-  Stall(3);
-  client_.Run({"EVAL", kCopy, "2", "c", "a"});
-  for (int i = 0; i < 100; ++i) Interpose(3, {"SET", "a", "1"});
-  const Revision last = Applied(3).revision;
-  Interpose(3, {"DEL", "a"});
-  Resume(3);
+// WATCH may have given out any revision that the shard had. Few writes reach exactly the run's own.
+TEST_F(GuardsTest, AKeyGetsAHigherRevisionThanItsShardHadSinceTheRun) {
+  for (const int writes : {0, 1, 2, 3, 100}) {
+    Stall(3);
+    client_.Run({"EVAL", kCopy, "2", "c", "a"});
+    for (int i = 0; i < writes; ++i) Interpose(3, {"SET", "{a}other", "1"});
+    const Revision last = Applied(3).revision;
+    Resume(3);
 
-  ASSERT_EQ(Orders(), 1U);
-  const auto row =
-      node_.store.Get(GroupId(3), ValueRowKey(RowKind::kValue, 0, "a"), ReadTier::kAnywhere);
-  EXPECT_GT(ReadHead(row->value).revision, last);
+    const auto row =
+        node_.store.Get(GroupId(3), ValueRowKey(RowKind::kValue, 0, "a"), ReadTier::kAnywhere);
+    EXPECT_GT(ReadHead(row->value).revision, last) << writes;
+  }
+  EXPECT_EQ(Orders(), 5U);
+}
+
+TEST_F(GuardsTest, ARoundThatWasGivenUpDoesNotRunItsScriptsLater) {
+  auto& script_thread = node_.service().subsystems().env.scripts;
+  script_thread.Hold();
+  client_.Run({"EVAL", "redis.log(redis.LOG_WARNING, 'runs') return #KEYS", "2", "a", "c"});
+  for (int i = 0; i < 20; ++i) Pass(50);
+
+  script_thread.Release([] {});
+  Settle();
+
+  EXPECT_EQ(client_.Received(), ":2\r\n");
+  EXPECT_THAT(node_.log_of_clients, testing::ElementsAre("runs"));
 }
 
 TEST_F(GuardsTest, AFunctionThatIsReplacedBeforeItsOrderRunsAgain) {

@@ -9,6 +9,8 @@ from cluster import Cluster, wait_until
 
 FOREVER = "while true do end"
 WRITE_FOREVER = "redis.call('incr', KEYS[1]) " + FOREVER
+# It takes few instructions, so it is killed before guards would leave it to the coordinator.
+WRITE_SLOWLY = "redis.call('incr', KEYS[1]) while true do string.rep('x', 1e6) end"
 LIBRARY = f"#!lua name=lib\nredis.register_function('spin', function(KEYS) {WRITE_FOREVER} end)"
 
 
@@ -54,6 +56,7 @@ def node(request, nodes):
 @pytest.mark.parametrize("keys", [["k"], ["k", "a", "b", "c"]], ids=["one_key", "many_keys"])
 @pytest.mark.parametrize("call, kind, other_kind", [
     (["EVAL", WRITE_FOREVER], "SCRIPT", "FUNCTION"), (["FCALL", "spin"], "FUNCTION", "SCRIPT"),
+    (["EVAL", WRITE_SLOWLY], "SCRIPT", "FUNCTION"),
 ])
 def test_busy_until_killed(node, keys, call, kind, other_kind):
     runner, client, transaction = Connection(node), Connection(node), Connection(node)

@@ -97,3 +97,10 @@ def test_rows_that_a_read_only_passes_over_are_not_charged(node):
 def test_clients_that_read_all_get_their_replies(node):
     expected = b"*10\r\n" + 10 * (b"$%d\r\n%s\r\n" % (len(VALUE), VALUE))
     ask_all(node, encode(b"MGET", *choose_keys(node, 5, 5)), expected, 40)
+
+
+def test_scripts_across_shards_do_not_keep_replies_that_have_no_room(node):
+    size = 16 * len(VALUE)
+    script = b"return string.rep(redis.call('get', KEYS[1]), 16)"
+    request = encode(b"EVAL", script, b"2", *choose_keys(node, 1, 1))
+    ask_all(node, request, b"$%d\r\n%s\r\n" % (size, 16 * VALUE), 60)

@@ -158,6 +158,9 @@ TestNode::TestNode(ServiceOptions options, bool has_replica) {
   ports.read_pool = {&read_pool};
   ports.background = &loop;
   ports.scripts = &loop;
+  ports.log_of_clients = [this](LogLevel, std::string_view text) {
+    log_of_clients.emplace_back(text);
+  };
   ports.set_log_level = [this](LogLevel level) { log_levels.push_back(level); };
   ports.write_refusal = [this] { return write_refusal; };
   ports.propose_settings = [this](const std::string& command,

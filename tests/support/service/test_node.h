@@ -149,6 +149,7 @@ class TestNode {
   GroupRegistry groups;
   ClusterStateSource cluster;
   std::vector<LogLevel> log_levels;  // set by CONFIG SET
+  std::vector<std::string> log_of_clients;
   std::optional<std::string> write_refusal;
   std::optional<Error> settings_failure;  // the result of proposing cluster settings
   std::shared_ptr<TestGroup> group;
