@@ -54,7 +54,7 @@ LogLevel LinkLog::LevelOf(const LinkEvent& event) {
   }
   if (event.kind == kDisconnected) return LogLevel::kWarn;
   // If the direct link is down, it has its own warning.
-  if (event.kind == kRelayFailed) return LogLevel::kInfo;
+  if (event.kind == kRelayFailed) return LogLevel::kDebug;
   // An operator has added this member, and has yet to start it.
   const ClusterMember* const member = state->FindMember(event.peer);
   if (member != nullptr && member->store_id.empty() && !warns_from_.contains(event.peer)) {
