@@ -31,6 +31,7 @@ struct Cast {
   SimNode& sender;  // leads neither these shards nor shard 1, so that traps see all of its steps
   SimNode& leader_a;
   SimNode& coordinator;
+  std::vector<SimNode*> members;
 };
 
 Drill::Trap& HoldSteps(Drill& drill, v1::ShardStep::KindCase kind, GroupId shard) {
@@ -46,6 +47,11 @@ Drill::Trap& HoldEntries(Drill& drill, std::string_view value) {
 
 std::vector<CommandText> Exec(CommandText one, CommandText other) {
   return {{"MULTI"}, std::move(one), std::move(other), {"EXEC"}};
+}
+
+// Only the coordinator runs a transaction with a message.
+std::vector<CommandText> ExecWithLocks(CommandText one, CommandText other) {
+  return {{"MULTI"}, std::move(one), std::move(other), {"PUBLISH", "drill", "locks"}, {"EXEC"}};
 }
 
 // It is answered as soon as it is ordered.
@@ -210,7 +216,7 @@ void OrderDuringBatch(Drill& drill, const Cast& cast) {
   drill.Wait();
   Drill::Trap& locks = HoldSteps(drill, v1::ShardStep::kLock, cast.shard_b);
   const Drill::Client& batch =
-      drill.Send(cast.coordinator, Exec({"GETDEL", cast.a}, {"GETDEL", cast.b}));
+      drill.Send(cast.coordinator, ExecWithLocks({"GETDEL", cast.a}, {"GETDEL", cast.b}));
   drill.WaitFor(locks);
   if (locks.caught == 0) return;
   cast.coordinator.NoteHandOver(kFirstDataGroup);
@@ -221,7 +227,8 @@ void OrderDuringBatch(Drill& drill, const Cast& cast) {
   drill.Release(locks);
   drill.Await(write);
   const std::string found = Listed(drill.Await(batch));
-  drill.Expect(found == "1,1" || found == "2,2", "a transaction finds half of an MSET: " + found);
+  drill.Expect(found == "1,1,0" || found == "2,2,0",
+               "a transaction finds half of an MSET: " + found);
 }
 
 // DBSIZE locks all slots, and so waits for a part, which waits for its order.
@@ -258,6 +265,91 @@ void SwapBeforeRun(Drill& drill, const Cast& cast) {
   ExpectBoth(drill, cast, ",", "SWAPDB misses a key of an earlier MSET");
 }
 
+// --- Guards. In each of these races, `a` is set to "w" while a guarded stage appends "g" to it.
+
+// GETDEL keeps the transaction from traveling to its shards as commands.
+const Drill::Client& AppendUnderGuards(Drill& drill, const Cast& cast) {
+  return drill.Send(cast.sender, Exec({"APPEND", cast.a, "g"}, {"GETDEL", cast.b}));
+}
+
+void ExpectWrite(Drill& drill, const Cast& cast, const Drill::Client& guarded,
+                 const Drill::Client& write, std::string_view what) {
+  drill.Await(guarded);
+  drill.Await(write);
+  const std::string found = drill.Ask(cast.leader_a, {{"GET", cast.a}}).text;
+  drill.Expect(found == "w" || found == "wg", fmt::format("guards miss {}: {}", what, found));
+}
+
+void WriteBeforeGuard(Drill& drill, const Cast& cast) {
+  Drill::Trap& parks = HoldSteps(drill, v1::ShardStep::kPark, cast.shard_a);
+  const Drill::Client& guarded = AppendUnderGuards(drill, cast);
+  drill.WaitFor(parks);
+  const Drill::Client& write = drill.Send(cast.leader_a, {{"SET", cast.a, "w"}});
+  drill.Wait();
+  drill.Release(parks);
+  ExpectWrite(drill, cast, guarded, write, "a write since the run");
+}
+
+// The other part is ordered first, but has not run when the guard arrives.
+void PartBeforeGuard(Drill& drill, const Cast& cast) {
+  Drill::Trap& parks = HoldSteps(drill, v1::ShardStep::kPark, cast.shard_a);
+  const Drill::Client& guarded = AppendUnderGuards(drill, cast);
+  drill.WaitFor(parks);
+  Drill::Trap& orders = HoldSteps(drill, v1::ShardStep::kOrder, kFirstDataGroup);
+  const Drill::Client& write =
+      drill.Send(cast.leader_a, {{"MSET", cast.a, "w", cast.b + "2", "w"}});
+  drill.Wait();
+  drill.Release(parks);
+  drill.Wait();
+  drill.ReleaseOldest(orders);
+  drill.Wait();
+  drill.Release(orders);
+  ExpectWrite(drill, cast, guarded, write, "a part that was parked first");
+}
+
+// `commands` arrive when the guard is parked in one shard, and its bundle is not ordered yet.
+void WriteBehindGuard(Drill& drill, const Cast& cast, std::vector<CommandText> commands,
+                      std::string_view what) {
+  Drill::Trap& parks = drill.Set(Drill::Action::kHold, [&](const Drill::Message& message) {
+    return message.step.has_park() && message.shard == cast.shard_b &&
+           message.step.id().node() == cast.sender.id().value();
+  });
+  const Drill::Client& guarded = AppendUnderGuards(drill, cast);
+  drill.WaitFor(parks);
+  drill.Wait();
+  const Drill::Client& write = drill.Send(cast.leader_a, std::move(commands));
+  drill.Wait();
+  drill.Release(parks);
+  ExpectWrite(drill, cast, guarded, write, what);
+}
+
+void PartBehindGuard(Drill& drill, const Cast& cast) {
+  WriteBehindGuard(drill, cast, {{"MSET", cast.a, "w", cast.b + "2", "w"}}, "a later part");
+}
+
+void BatchBehindGuard(Drill& drill, const Cast& cast) {
+  WriteBehindGuard(drill, cast, ExecWithLocks({"SET", cast.a, "w"}, {"GET", cast.b}),
+                   "a batch that overtakes them");
+}
+
+// The batch has locked the key before the guard arrives, and so does not learn of it.
+void LockBeforeGuard(Drill& drill, const Cast& cast) {
+  Drill::Trap& park_a = HoldSteps(drill, v1::ShardStep::kPark, cast.shard_a);
+  Drill::Trap& park_b = HoldSteps(drill, v1::ShardStep::kPark, cast.shard_b);
+  const Drill::Client& guarded = AppendUnderGuards(drill, cast);
+  drill.WaitFor(park_a);
+  Drill::Trap& locks = HoldSteps(drill, v1::ShardStep::kLock, cast.shard_b);
+  const Drill::Client& write =
+      drill.Send(cast.coordinator, ExecWithLocks({"SET", cast.a, "w"}, {"GET", cast.b}));
+  drill.Wait();
+  drill.Release(park_a);
+  drill.Wait();
+  drill.Release(locks);
+  drill.Wait();
+  drill.Release(park_b);
+  ExpectWrite(drill, cast, guarded, write, "a batch that had the lock");
+}
+
 // --- Limits.
 
 void OversizedKey(Drill& drill, const Cast& cast) {
@@ -267,22 +359,26 @@ void OversizedKey(Drill& drill, const Cast& cast) {
   ExpectBoth(drill, cast, ",", "an MSET that has failed is applied");
 }
 
-void SetCommandBudget(Drill& drill, SimNode& node, std::uint64_t bytes) {
+void SetCommandBudget(const Cast& cast, std::uint64_t bytes) {
+  SimNode& node = cast.sender;
   ClusterMember member = *node.cluster()->FindMember(node.id());
   member.command_bytes_max = bytes;
   node.service().ProposeSystemCommand(EncodeRegisterNode(member), [](const Result<Reply>&) {});
-  drill.WaitFor([&] { return node.cluster()->Rules().command_bytes_max == bytes; });
-  drill.Wait();  // for the other nodes
+  const auto has_it = [&](SimNode* each) {
+    return each->cluster()->Rules().command_bytes_max == bytes;
+  };
+  cast.scheduler.RunUntil([&] { return std::ranges::all_of(cast.members, has_it); },
+                          cast.scheduler.now() + milliseconds(1000));
 }
 
 // One of the values of an MSET exceeds the budget of a command.
 void ValueOverBudget(Drill& drill, const Cast& cast) {
   constexpr std::size_t kBudget = 16 << 10;
-  SetCommandBudget(drill, cast.sender, kBudget);
+  SetCommandBudget(cast, kBudget);
   const Reply reply =
       drill.Ask(cast.sender, {{"MSET", cast.a, std::string(kBudget, 'v'), cast.b, "1"}});
   drill.Wait();
-  SetCommandBudget(drill, cast.sender, kCommandBytesFloor);
+  SetCommandBudget(cast, kCommandBytesFloor);
   const Reply count = drill.Ask(cast.sender, {{"DEL", cast.a, cast.b}});
   drill.Ask(cast.sender, {{"FLUSHDB"}});  // reads have the budget of their shard's last entry
   drill.Expect(count == Reply::Integer(reply.IsError() ? 0 : 2),
@@ -323,7 +419,8 @@ constexpr DrillSpec kDrills[] = {
     {CountBeforeRun, 1},    {SwapBeforeRun, 2},    {LockBeforeOrder, 2},   {LateOrder, 4},
     {LatePark, 2},          {UnreachableShard, 8}, {ReadOfTwoKeys, 2},     {EarlyRound, 2},
     {ExpiryOfParkedKey, 2}, {ParkedQueue, 1},      {ParkedDestination, 2}, {OversizedKey, 4},
-    {ValueOverBudget, 4},   {LongRun, 24},         {OrderDuringBatch, 2},
+    {ValueOverBudget, 4},   {LongRun, 24},         {WriteBeforeGuard, 4},  {PartBeforeGuard, 4},
+    {PartBehindGuard, 4},   {BatchBehindGuard, 4}, {LockBeforeGuard, 4},   {OrderDuringBatch, 2},
 };
 
 std::string TagIn(const SlotSet& slots) {
@@ -333,7 +430,7 @@ std::string TagIn(const SlotSet& slots) {
 }
 
 // Nothing: the shards that it has drawn will not do.
-std::optional<Cast> DrawCast(SimScheduler& scheduler, std::vector<SimNode*> members,
+std::optional<Cast> DrawCast(SimScheduler& scheduler, const std::vector<SimNode*>& members,
                              const ClusterState& map, const ShardCounts& counts,
                              std::size_t number) {
   const auto leader_of = [&](GroupId group) {
@@ -345,9 +442,10 @@ std::optional<Cast> DrawCast(SimScheduler& scheduler, std::vector<SimNode*> memb
   const ShardPlacement& a = map.shards[random.Below(map.shards.size())];
   const ShardPlacement& b = map.shards[random.Below(map.shards.size())];
   const std::vector leaders = {leader_of(a.group), leader_of(b.group), leader_of(kFirstDataGroup)};
-  std::erase_if(members, [&](SimNode* node) { return std::ranges::contains(leaders, node); });
+  std::vector<SimNode*> senders = members;
+  std::erase_if(senders, [&](SimNode* node) { return std::ranges::contains(leaders, node); });
   if (&a == &b || b.group == kFirstDataGroup || a.slots.empty() || b.slots.empty() ||
-      members.empty() || std::ranges::contains(leaders, nullptr)) {
+      senders.empty() || std::ranges::contains(leaders, nullptr)) {
     return std::nullopt;
   }
   return Cast{.scheduler = scheduler,
@@ -357,9 +455,10 @@ std::optional<Cast> DrawCast(SimScheduler& scheduler, std::vector<SimNode*> memb
               .a = fmt::format("drill{}a{}", number, TagIn(a.slots)),
               .a2 = fmt::format("drill{}a2{}", number, TagIn(a.slots)),
               .b = fmt::format("drill{}b{}", number, TagIn(b.slots)),
-              .sender = *members[random.Below(members.size())],
+              .sender = *senders[random.Below(senders.size())],
               .leader_a = *leaders.front(),
-              .coordinator = *leaders.back()};
+              .coordinator = *leaders.back(),
+              .members = members};
 }
 
 }  // namespace
