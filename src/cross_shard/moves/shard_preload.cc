@@ -1,4 +1,4 @@
-#include "shard_preload.h"
+#include "moves/shard_preload.h"
 
 #include <fmt/format.h>
 

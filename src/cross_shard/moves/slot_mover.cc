@@ -12,7 +12,8 @@
 #include <string>
 #include <utility>
 
-#include "chunk_window.h"
+#include "moves/chunk_window.h"
+#include "moves/shard_preload.h"
 #include "seshat/apply/slot_copy.h"
 #include "seshat/base/size_limits.h"
 #include "seshat/base/try.h"
@@ -20,7 +21,6 @@
 #include "seshat/cross_shard/shard_transaction.h"
 #include "seshat/keyspace/applied_state.h"
 #include "seshat/keyspace/expiry_index.h"
-#include "shard_preload.h"
 
 namespace seshat {
 namespace {

@@ -1,4 +1,4 @@
-#include "chunk_window.h"
+#include "moves/chunk_window.h"
 
 #include <algorithm>
 #include <chrono>
