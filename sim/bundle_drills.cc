@@ -49,9 +49,10 @@ std::vector<CommandText> Exec(CommandText one, CommandText other) {
   return {{"MULTI"}, std::move(one), std::move(other), {"EXEC"}};
 }
 
-// Only the coordinator runs a transaction with a message.
+// Only the coordinator runs a transaction that shows a revision.
 std::vector<CommandText> ExecWithLocks(CommandText one, CommandText other) {
-  return {{"MULTI"}, std::move(one), std::move(other), {"PUBLISH", "drill", "locks"}, {"EXEC"}};
+  CommandText revision = {"SESHAT.GETV", one[1]};
+  return {{"MULTI"}, std::move(one), std::move(other), std::move(revision), {"EXEC"}};
 }
 
 // It is answered as soon as it is ordered.
@@ -227,8 +228,7 @@ void OrderDuringBatch(Drill& drill, const Cast& cast) {
   drill.Release(locks);
   drill.Await(write);
   const std::string found = Listed(drill.Await(batch));
-  drill.Expect(found == "1,1,0" || found == "2,2,0",
-               "a transaction finds half of an MSET: " + found);
+  drill.Expect(found == "1,1," || found == "2,2,", "a transaction finds half of an MSET: " + found);
 }
 
 // DBSIZE locks all slots, and so waits for a part, which waits for its order.
