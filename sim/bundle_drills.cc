@@ -379,10 +379,12 @@ void ValueOverBudget(Drill& drill, const Cast& cast) {
       drill.Ask(cast.sender, {{"MSET", cast.a, std::string(kBudget, 'v'), cast.b, "1"}});
   drill.Wait();
   SetCommandBudget(cast, kCommandBytesFloor);
+  // The coordinator has the budget of the last entry of shard 1.
+  drill.Ask(cast.sender, {{"MSET", cast.a2, "1", cast.b + "2", "1"}});
   const Reply count = drill.Ask(cast.sender, {{"DEL", cast.a, cast.b}});
   drill.Ask(cast.sender, {{"FLUSHDB"}});  // reads have the budget of their shard's last entry
   drill.Expect(count == Reply::Integer(reply.IsError() ? 0 : 2),
-               "an MSET over its budget is applied in only one shard");
+               "an MSET over its budget is applied in only one shard: " + count.text);
 }
 
 // A small pipeline writes 40 MiB in one shard, which is more than one step may do.
