@@ -88,16 +88,16 @@ Future<CallStatus> GuardedRound::FetchAndRun() {
       WaitingTask::Run(calls_, {.runs_scripts = has_scripts, .may_wait = !reader_.HasAllReplicas()},
                        [this](WaitingTask& task) {
                          reader_.FetchThrough(&transaction_, &task);
-                         return RunStages();
+                         return RunStages(task);
                        });
   co_return co_await ran;
 }
 
-CallStatus GuardedRound::RunStages() {
+CallStatus GuardedRound::RunStages(const WaitingTask& task) {
   Phase waiting = Phase::kWaiting;
   phase_.compare_exchange_strong(waiting, Phase::kRunning);
   for (auto [stage, run] : std::views::zip(stages_, runs_)) {
-    if (phase_ == Phase::kOverdue || unit_bytes_ > kRoundBytesTarget) break;
+    if (task.is_cancelled() || phase_ == Phase::kOverdue || unit_bytes_ > kRoundBytesTarget) break;
     if (Status status = RunStage(stage, run); !status) {
       calls_.env().ports.fatal->StopNode(std::move(status).error().WithContext("guards"));
       return CallUnavailable("this node is stopping");

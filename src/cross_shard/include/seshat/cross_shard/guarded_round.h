@@ -56,7 +56,7 @@ class GuardedRound : public std::enable_shared_from_this<GuardedRound> {
 
   Future<CallStatus> FetchAndRun();
   Future<CallStatus> Fetch();
-  CallStatus RunStages();
+  CallStatus RunStages(const WaitingTask& task);
   void Finish(CallStatus result);
   // Errors: the store's.
   Status RunStage(GuardedStage& stage, StageRun& its);

@@ -42,6 +42,9 @@ class WaitingTask : public std::enable_shared_from_this<WaitingTask> {
     return result;
   }
 
+  // The node is being destroyed, so the body must only return.
+  bool is_cancelled() const { return is_cancelled_; }
+
  private:
   using Resume = UniqueFunction<void()>;
 
