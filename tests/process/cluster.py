@@ -3,6 +3,7 @@
 Nothing here mocks anything. Every wait polls a condition with a deadline.
 """
 
+import collections
 import contextlib
 import http.client
 import json
@@ -36,20 +37,28 @@ def error_text(error):
     return codes.get(type(error), "") + str(error)
 
 
-def reserve_port(port=0):
-    """A free port, or `port`, that for a minute only those get who name it.
+# The newest reservations. Their number stays well below the usual limit on open files.
+_reservations = collections.deque(maxlen=512)
 
-    A connection that was closed from this side keeps its port that long.
+
+def reserve_port(port=0):
+    """A free port, or `port`, that only a server which names it can take.
+
+    A socket that is bound but does not listen holds the port, so that a parallel test cannot draw
+    it while the server is down.
     """
-    with socket.socket() as server:
-        # SO_REUSEADDR is set after bind(), so that a port that is already reserved is refused.
-        server.bind(("127.0.0.1", port))
-        server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        server.listen()
-        with socket.create_connection(server.getsockname()) as client:
-            server.accept()[0].close()
-            client.recv(1)
-        return server.getsockname()[1]
+    holder = socket.socket()
+    try:
+        holder.bind(("127.0.0.1", port))
+    except (OSError, OverflowError):
+        holder.close()
+        raise
+    # SO_REUSEADDR is set after bind(), so that a port that is already reserved is refused.
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    if len(_reservations) == _reservations.maxlen:
+        _reservations.popleft().close()
+    _reservations.append(holder)
+    return holder.getsockname()[1]
 
 
 def free_ports(count):
@@ -307,7 +316,9 @@ class Cluster:
     def wait_ready(self, nodes=None, deadline_s=START_DEADLINE_S):
         for node in nodes or self.nodes:
             def ready_or_dead():
-                assert node.is_running(), f"node {node.id} exited:\n{node.log_tail()}"
+                assert node.is_running(), (
+                    f"node {node.id} exited with {node.process.returncode}: {node.log_tail(1)}"
+                    f"The end of its log:\n{node.log_tail()}")
                 return node.is_ready()
             wait_until(ready_or_dead, deadline_s, f"node {node.id} ready; {node.admin('/ready')}")
 
