@@ -220,7 +220,6 @@ void OrderDuringBatch(Drill& drill, const Cast& cast) {
       drill.Send(cast.coordinator, ExecWithLocks({"GETDEL", cast.a}, {"GETDEL", cast.b}));
   drill.WaitFor(locks);
   if (locks.caught == 0) return;
-  cast.coordinator.NoteHandOver(kFirstDataGroup);
   cast.coordinator.driver().TransferLeadership(kNoNode, [](const Status&) {});
   drill.Wait();
   const Drill::Client& write = drill.Send(cast.sender, SetBoth(cast, "2"));

@@ -177,7 +177,6 @@ void Nemesis::DeposeUnnoticed(SimNode& leader, GroupId group, NodeId witness) {
   if (is_stopped_ || std::ranges::count(personality_.faults, Fault::kTransfer) == 0) return;
   ++struck_[Fault::kTransfer];
   scheduler_.Note("hands over, and hears only", leader.id(), witness.value(), 0, group);
-  leader.NoteHandOver(group);
   leader.FindDriver(group)->TransferLeadership(kNoNode, [](const Status&) {});
   for (const SimNode* node : nodes_) {
     if (node != &leader && node->id() != witness) network_.Cut(node->id(), leader.id());
@@ -302,7 +301,6 @@ void Nemesis::StopOne() {
 
 void Nemesis::HandOver(SimNode& node, NodeId to) {
   if (GroupDriver* const driver = node.FindDriver(group_)) {
-    node.NoteHandOver(group_);
     driver->TransferLeadership(to, [](const Status&) {});
   }
 }

@@ -660,10 +660,8 @@ bool SimNode::Leads(GroupId group) {
   return found != nullptr && found->view().is_leader.load();
 }
 
-bool SimNode::MayBeHandingOver(GroupId group) const {
-  const auto began = hand_overs_.find(group);
-  return began != hand_overs_.end() &&
-         scheduler_.now() < began->second + CoreOptions().election_timeout_max;
+bool SimNode::TakesWrites(GroupId group) {
+  return Leads(group) && !FindDriver(group)->view().is_handing_over.load();
 }
 
 const Archiver& SimNode::archiver() {

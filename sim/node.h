@@ -137,8 +137,7 @@ class SimNode : public FatalHandler {
   GroupDriver* FindDriver(GroupId group);
   bool Leads(GroupId group);
   // A leader that hands over takes no writes until it has succeeded, or has given up.
-  void NoteHandOver(GroupId group) { hand_overs_[group] = scheduler_.now(); }
-  bool MayBeHandingOver(GroupId group) const;
+  bool TakesWrites(GroupId group);
   // A client's connection; null when no process listens, or the node has not joined yet. It breaks
   // when the process dies.
   std::shared_ptr<SimConnection> Connect(ConnectionListener listener);
@@ -161,7 +160,6 @@ class SimNode : public FatalHandler {
   bool is_paused_ = false;
   bool is_stopping_ = false;
   std::uint64_t starts_ = 0;
-  std::map<GroupId, SimTime> hand_overs_;  // when the last one began
   std::unique_ptr<Process> process_;
 };
 

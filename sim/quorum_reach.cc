@@ -31,8 +31,8 @@ bool ReachesQuorum(SimNode& node, GroupId group, const MemberLists& members,
   const GroupDriver* const replica = node.FindDriver(group);
   return std::ranges::any_of(nodes, [&](SimNode* leader) {
     if (replica != nullptr && NodeId(replica->view().leader.load()) != leader->id()) return false;
-    return leader->Leads(group) && !leader->MayBeHandingOver(group) &&
-           AreConnected(node, *leader, network) && leader->disk().SyncsWithin(kSyncLatencyMax) &&
+    return leader->TakesWrites(group) && AreConnected(node, *leader, network) &&
+           leader->disk().SyncsWithin(kSyncLatencyMax) &&
            HasMajority(*leader, members.voters, nodes, network) &&
            HasMajority(*leader, members.outgoing, nodes, network);
   });

@@ -251,7 +251,6 @@ void SimWorld::OnSend(NodeId from, const std::string& payload) {
   for (const v1::RaftMessage& message : sent_.messages()) {
     const GroupId group(message.group_id());
     checks_.at(group).promises.OnMessage(from, message);
-    if (message.type() == v1::TIMEOUT_NOW) nodes_[from.value() - 1]->NoteHandOver(group);
   }
 }
 

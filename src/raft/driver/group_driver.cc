@@ -482,6 +482,7 @@ void GroupDriverImpl::PublishView(MonotonicTime now) {
   view.term.store(term.value(), std::memory_order_release);
   view.leader.store(leader.value(), std::memory_order_release);
   view.is_leader.store(is_leader, std::memory_order_release);
+  view.is_handing_over.store(core_.transferee() != kNoNode, std::memory_order_release);
   known_commit_ = std::max(known_commit_, core_.commit_index());
   in_flight_.OnQuorum(core_.commit_index(), now);
 

@@ -92,6 +92,7 @@ struct GroupView {
   std::atomic<std::uint64_t> applied{0};
   std::atomic<std::int64_t> lease_until_ns{0};  // MonotonicTime; 0: none
   std::atomic<bool> is_leader{false};
+  std::atomic<bool> is_handing_over{false};
   std::atomic<Impairment> impairment{Impairment::kNone};  // of this node
 };
 
