@@ -52,9 +52,9 @@ bool ChangedRows::has_lost_track() const {
   return has_lost_track_;
 }
 
-bool ChangedRows::IsHalfFull() const {
+std::size_t ChangedRows::bytes() const {
   const MutexLock lock(mutex_);
-  return bytes_ > bytes_max_ / 2;
+  return bytes_;
 }
 
 std::optional<std::set<std::string>> ChangedRows::Take() {
@@ -86,6 +86,14 @@ bool SlotCopy::IsSwept() const {
   return sweep_->is_done();
 }
 
+bool SlotCopy::IsFallingBehind() const {
+  if (roots_.empty()) return false;
+  // About a thousand keys, which take little time even under the lock.
+  const std::size_t slack = std::min(std::size_t{128} << 10, changes_->bytes_max() / 8);
+  const std::size_t copied = list_bytes_ / root_count_ * (root_count_ - roots_.size());
+  return changes_->bytes() > slack + copied / 2;
+}
+
 const SweepPosition* SlotCopy::WantedListing() const {
   return IsSweeping() && sweep_->NeedsListing() ? &sweep_->position() : nullptr;
 }
@@ -97,6 +105,7 @@ Status SlotCopy::AddListing(std::string_view reply) {
 }
 
 Status SlotCopy::BeginPass(const DatabasePlaces& places) {
+  list_bytes_ = changes_->bytes();
   // In this order: what the view has beyond these changes is in the next pass again.
   std::optional<std::set<std::string>> changed = changes_->Take();
   SESHAT_TRY_ASSIGN(view_, store_.View(group_));
@@ -115,6 +124,7 @@ Status SlotCopy::BeginPass(const DatabasePlaces& places) {
                     sweep_->SetView(*view_, applied_.places));
   if (skipped) changed_.insert(*skipped);
   QueueChangedRoots();
+  root_count_ = roots_.size();
   return {};
 }
 

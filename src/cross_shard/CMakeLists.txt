@@ -14,5 +14,5 @@ seshat_layer(cross_shard
   TESTS
     batches_test.cc bundles_test.cc guards_test.cc
     script_leases_test.cc shards_test.cc spanning_reads_test.cc
-    moves/chunk_window_test.cc moves/move_clocks_test.cc
+    moves/busy_move_test.cc moves/chunk_window_test.cc moves/move_clocks_test.cc
   TEST_LIBRARIES seshat_test_node seshat_test_shard)

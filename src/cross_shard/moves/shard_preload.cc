@@ -12,6 +12,7 @@
 #include <string>
 #include <utility>
 
+#include "moves/move_pace.h"
 #include "seshat/apply/preload_rows.h"
 #include "seshat/cluster/shard_changes.h"
 #include "seshat/cross_shard/shard_transaction.h"
@@ -136,10 +137,7 @@ class Preloader {
         SESHAT_CO_TRY(co_await Await(std::move(in_flight.front())));
         in_flight.pop_front();
       }
-      const std::uint64_t rate = calls_.env().parameters.MoveBytesPerSecondMax();
-      if (rate == 0) continue;
-      co_await calls_.SleepUntil(
-          begun_at + std::chrono::microseconds(std::exchange(bytes_read_, 0) * 1'000'000 / rate));
+      co_await PaceMove(calls_, move_, source_, begun_at, std::exchange(bytes_read_, 0));
     }
     co_return Reply::Ok();
   }

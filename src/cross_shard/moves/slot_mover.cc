@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "moves/chunk_window.h"
+#include "moves/move_pace.h"
 #include "moves/shard_preload.h"
 #include "seshat/apply/slot_copy.h"
 #include "seshat/base/size_limits.h"
@@ -25,8 +26,12 @@
 namespace seshat {
 namespace {
 
-// Clients may write faster than it copies. Then they have to wait for the rest.
+// Under steady writes, a pass may never fit into one chunk.
 constexpr std::size_t kPassesMax = 16;
+// Clients are not paused for a shorter pass, because they can wait for it at the hand-over.
+constexpr Duration kShortPass = std::chrono::milliseconds(500);
+constexpr Duration kClientPause = std::chrono::milliseconds(400);
+constexpr Duration kBetweenPausesMin = std::chrono::milliseconds(100);
 // A move that is throttled to this time per chunk gains nothing from overlap, and would report
 // its progress and its errors late.
 constexpr std::chrono::milliseconds kSlowChunk{200};
@@ -47,6 +52,20 @@ Status CheckStepSize(std::size_t step_bytes) {
   return MakeError(ErrorCode::kResourceExhausted,
                    fmt::format("a key needs a message of {} bytes, and the limit is {}", step_bytes,
                                kMessageBytesMax));
+}
+
+// Locks the slots for kClientPause. Ends when the clients that waited have had their turn. The lock
+// only saves work, so a failure to get it is no error.
+Future<Reply> PauseClients(ShardCalls calls, GroupId group, SlotSet slots) {
+  const MonotonicTime begun_at = calls.Now();
+  ShardTransaction lock(calls, group, /*needs_room=*/false);
+  ShardScopes scopes;
+  scopes[group].slots = std::move(slots);
+  const bool is_locked = (co_await lock.Lock(std::move(scopes), /*waits=*/true)).has_value();
+  const Duration commit_time = calls.Now() - begun_at;
+  if (is_locked) co_await calls.SleepUntil(calls.Now() + kClientPause);
+  lock.Abort();
+  co_return co_await calls.SleepUntil(calls.Now() + std::max(kBetweenPausesMin, 2 * commit_time));
 }
 
 // Each coroutine gives OK, or an error reply that says why the attempt ends.
@@ -235,15 +254,25 @@ class SlotMover {
     co_return added ? Reply::Ok() : Reply::Error(added.error().message());
   }
 
+  // Without pauses, the passes behind fast clients would never become shorter.
+  void PauseClientsIfBehind(MonotonicTime pass_begun_at) {
+    if (locked_at_ != kNever || (pause_ && !pause_->is_ready()) || !copy_->IsFallingBehind())
+      return;
+    if (calls_.Now() - pass_begun_at < kShortPass && !copy_->changes()->IsHalfFull()) return;
+    if (!pause_) Log("slowing the clients, which outrun the copy");
+    pause_ = PauseClients(calls_, move_.from, move_.slots);
+  }
+
   Future<Reply> CopyPass() {
     if (const Status begun = BeginPass(); !begun) co_return Reply::Error(begun.error().message());
+    const MonotonicTime pass_begun_at = calls_.Now();
     for (chunks_ = 1;; ++chunks_) {
+      PauseClientsIfBehind(pass_begun_at);
       if (const SweepPosition* from = copy_->WantedListing()) {
         SESHAT_CO_TRY(co_await FetchListing(*from));
       }
       // Changed rows are not throttled, because they have to overtake the clients.
       const bool is_throttled = copy_->IsSweeping();
-      const std::uint64_t rate = is_throttled ? calls_.env().parameters.MoveBytesPerSecondMax() : 0;
       const MonotonicTime begun_at = calls_.Now();
       v1::ShardStep chunk = StepOf(transaction_->id());
       const Result<std::size_t> bytes = Fill(chunk);
@@ -262,11 +291,11 @@ class SlotMover {
       }
       in_flight_.push_back({calls_.Now(), calls_.Step(move_.to, chunk, /*needs_room=*/true)});
       if (is_last) co_return co_await AwaitChunks(0);
-      const std::chrono::microseconds duration(rate == 0 ? 0 : *bytes * 1'000'000 / rate);
-      if (copy_->MustPrecedeNextChunk() || duration >= kSlowChunk) {
+      const std::size_t paced_bytes = is_throttled ? *bytes : 0;
+      if (copy_->MustPrecedeNextChunk() || TimeToMove(calls_, paced_bytes) >= kSlowChunk) {
         SESHAT_CO_TRY(co_await AwaitChunks(0));
       }
-      SESHAT_CO_TRY(Checked(co_await calls_.SleepUntil(begun_at + duration)));
+      SESHAT_CO_TRY(Checked(co_await PaceMove(calls_, move_, source_, begun_at, paced_bytes)));
     }
   }
 
@@ -397,6 +426,7 @@ class SlotMover {
   std::size_t slots_per_part_ = 1;   // that hold about kTombstonesPerStep keys
   std::deque<SentChunk> in_flight_;  // oldest first
   ChunkWindow window_;
+  std::optional<Future<Reply>> pause_;  // the last one of PauseClients
   v1::HandOver hand_over_;
   std::size_t chunks_ = 0;  // of the last pass
   UnixMillis target_time_;  // when it applied the last chunk

@@ -23,6 +23,7 @@ class ShardsTest : public ::testing::Test {
     ServiceOptions options;
     options.move_chunk_bytes = 2000;
     options.move_bytes_per_second_max = 1'000'000;
+    options.move_changes_bytes_max = 100'000;
     return options;
   }
 

@@ -67,8 +67,10 @@ class ChangedRows {
   // The state was flushed or replaced, which ends the copy.
   void LoseTrack() SESHAT_EXCLUDES(mutex_);
   bool has_lost_track() const SESHAT_EXCLUDES(mutex_);
-  // Also after an overflow.
-  bool IsHalfFull() const SESHAT_EXCLUDES(mutex_);
+  // Of the keys since the last Take. It stays above `bytes_max` after an overflow.
+  std::size_t bytes() const SESHAT_EXCLUDES(mutex_);
+  std::size_t bytes_max() const { return bytes_max_; }
+  bool IsHalfFull() const { return bytes() > bytes_max_ / 2; }
   // Those since the last call. Nothing: they have exceeded `bytes_max`.
   std::optional<std::set<std::string>> Take() SESHAT_EXCLUDES(mutex_);
 
@@ -112,6 +114,8 @@ class SlotCopy {
   bool IsSwept() const;
   // Whether the next chunk continues the sweep.
   bool IsSweeping() const { return roots_.empty() && !IsPassDone(); }
+  // Whether clients change rows at more than half the rate at which this pass copies changed rows.
+  bool IsFallingBehind() const;
   // How often the list of changes has overflowed.
   std::uint64_t overflows() const { return overflows_; }
 
@@ -152,7 +156,9 @@ class SlotCopy {
   // Of this pass.
   std::unique_ptr<StateView> view_;
   AppliedState applied_;
-  std::deque<Root> roots_;  // changed, and not sent yet
+  std::deque<Root> roots_;      // changed, and not sent yet
+  std::size_t root_count_ = 0;  // at its beginning
+  std::size_t list_bytes_ = 0;  // of the changes that it copies
   std::set<std::string> changed_;
   bool is_sweep_paused_ = false;
 

@@ -55,9 +55,11 @@ class Future {
     state_->consumer = [done = std::move(done)](T& value) mutable { done(std::move(value)); };
   }
 
+  bool is_ready() const { return state_->value.has_value(); }
+
   // For the compiler.
   struct promise_type;
-  bool await_ready() const { return state_->value.has_value(); }
+  bool await_ready() const { return is_ready(); }
   void await_suspend(std::coroutine_handle<> waiter) const {
     if (state_->is_broken) return waiter.destroy();
     const auto destroy = [](void* frame) {
