@@ -176,6 +176,46 @@ TEST_F(BundlesTest, AReadThatDoesNotFitItsRoomLeavesTheBundleAndIsAnsweredWhole)
   AwaitUpkeep();
 }
 
+TEST_F(BundlesTest, AReadNeedsRoomForWhatItsOwnUnitWrites) {
+  std::vector<Words> commands = {{"MULTI"}, {"INCR", "b"}};
+  commands.resize(66, {"APPEND", "a", std::string(16'000, 'v')});
+  commands.resize(136, {"GET", "a"});
+  commands.push_back({"EXEC"});
+
+  EXPECT_THAT(client_.Pipeline(commands), testing::EndsWith("; not applied\r\n"));
+  EXPECT_EQ(client_.Run({"EXISTS", "a", "b"}), ":0\r\n");
+
+  const TransactionId id = Park({{"SETRANGE", "a", "9999999", "v"}, {"GET", "a"}});
+  EXPECT_TRUE(Applied(3).shard.PartOf(id)->keys.empty());
+}
+
+TEST_F(BundlesTest, AUnitMayUseTheKeyOfItsLargeWriteAgain) {
+  EXPECT_EQ(client_.Pipeline({{"INCR", "b"},
+                              {"SET", "a", std::string(20'000, 'v')},
+                              {"EXPIRE", "a", "100"},
+                              {"STRLEN", "a"}}),
+            ":1\r\n+OK\r\n:1\r\n:20000\r\n");
+  EXPECT_EQ(Orders(), 1U);
+}
+
+TEST_F(BundlesTest, AShardMeasuresOnlySoManyReadsOfAPart) {
+  client_.Run({"SET", "a", std::string(20'000, 'v')});
+  const auto is_accepted = [&](std::size_t reads) {
+    const TransactionId id = Park(std::vector<Words>(reads, {"GET", "a"}));
+    return !Applied(3).shard.PartOf(id)->keys.empty();
+  };
+
+  EXPECT_TRUE(is_accepted(100));
+  EXPECT_FALSE(is_accepted(1000));
+}
+
+TEST_F(BundlesTest, AHugeCommandGoesDirectlyToTheCoordinator) {
+  const std::string value(3 << 20, 'v');
+
+  EXPECT_EQ(client_.Run({"MSET", "a", value, "b", value}), "+OK\r\n");
+  EXPECT_EQ(Orders(), 0U);
+}
+
 TEST_F(BundlesTest, AWriteOfAParkedKeyFollowsTheOrderedPart) {
   const TransactionId id = Park({{"SET", "a", "10"}, {"SET", "c", "10"}});
   Order(id);

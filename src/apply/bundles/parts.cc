@@ -1,6 +1,8 @@
 // A part's row has its units with their length, and then the replies of the pieces that have run.
 #include <algorithm>
+#include <array>
 #include <functional>
+#include <map>
 #include <optional>
 #include <ranges>
 #include <string>
@@ -29,6 +31,8 @@ constexpr std::size_t kParkedPartsMax = 1024;
 // The replies of reads are measured when they are parked. So that they cannot grow by much before
 // they run, the keys of a larger write are parked by nobody else.
 constexpr std::size_t kSharedWriteBytesMax = 16 << 10;
+// Of measuring them, in the unit of kRunCostMax. It also limits the sum of their replies.
+constexpr std::uint64_t kMeasuringCostMax = 8 << 20;
 // If they have grown to this size anyway, the part's remaining reads fail.
 constexpr std::size_t kPartReplyBytesMax = 64 << 20;
 // Of one step: the memory of its commands, and this many bytes for each step of their budgets.
@@ -64,6 +68,20 @@ void EditPart(Keyspace& rows, const TransactionId& bundle, const Function& edit)
   });
 }
 
+// An upper estimate of what a write adds to the reply of a later read of its key.
+std::uint64_t GrowthBy(const CommandSpec& spec, Arguments arguments) {
+  // These can make a long value of short arguments.
+  constexpr std::array<std::string_view, 5> kExpanding = {"restore", "setbit", "setrange",
+                                                          "bitfield", "pfadd"};
+  const bool may_match_many =
+      spec.full_name.starts_with("json.") && arguments.size() > 2 &&
+      (arguments[2].find_first_of("*?:,") != std::string_view::npos || arguments[2].contains(".."));
+  if (may_match_many || std::ranges::contains(kExpanding, spec.full_name)) return kMeasuringCostMax;
+  std::uint64_t bytes = 0;
+  for (const std::string_view argument : arguments.subspan(2)) bytes += 32 + argument.size();
+  return bytes;
+}
+
 // Decides which units of a part the shard takes, and collects their keys.
 class PartBuilder {
  public:
@@ -71,17 +89,19 @@ class PartBuilder {
 
   // Gives the room for the replies of the unit's reads. Nothing: it is refused.
   std::optional<std::size_t> AddUnit(std::span<const Piece> pieces) {
-    const std::size_t keys = part_.keys.size();
-    const std::size_t exclusive_keys = part_.exclusive_keys.size();
+    earlier_keys_ = part_.keys.size();
+    earlier_exclusive_keys_ = part_.exclusive_keys.size();
+    is_first_reader_ = measuring_cost_ == 0;
+    writes_.clear();
     room_ = 0;
     is_contended_ = false;
     if (std::ranges::all_of(pieces, std::bind_front(&PartBuilder::AddPiece, this))) return room_;
-    part_.keys.resize(keys);
-    part_.exclusive_keys.resize(exclusive_keys);
+    part_.keys.resize(earlier_keys_);
+    part_.exclusive_keys.resize(earlier_exclusive_keys_);
     return std::nullopt;
   }
 
-  // Of the unit that was refused last: it has only met another one on a key.
+  // Of the unit that was refused last: it has only met other units, and may try again.
   bool is_contended() const { return is_contended_; }
 
   ParkedPart Take() && {
@@ -125,13 +145,20 @@ class PartBuilder {
     const CommandSpec* const spec = DataCommandTable().Resolve(command.arguments).value_or(nullptr);
     RequireSound(spec != nullptr && spec->run != nullptr && spec->data.slots == nullptr &&
                  IsCommandOfClient(*spec) && !Has(spec->flags, CommandFlag::kBlocking));
+    std::uint64_t growth = 0;
     for (const std::string_view key : KeysOf(*spec, command.arguments)) {
-      if (!AddKey(MarkOf(key), is_large && spec->IsWrite())) return false;
+      const KeyMark mark = MarkOf(key);
+      if (!AddKey(mark, is_large && spec->IsWrite())) return false;
+      if (!spec->IsWrite()) {
+        if (const auto write = writes_.find(mark); write != writes_.end()) growth += write->second;
+        continue;
+      }
       // Such a client is not served while a key of it is parked, and could starve.
-      if (spec->IsWrite() && IsAwaitedWithOtherKeys(txn_.rows(), command.database, key))
-        return false;
+      if (IsAwaitedWithOtherKeys(txn_.rows(), command.database, key)) return false;
+      if (growth == 0) growth = GrowthBy(*spec, command.arguments);
+      writes_[mark] += growth;
     }
-    return spec->IsWrite() || MeasureRead(*spec, command);
+    return spec->IsWrite() || MeasureRead(*spec, command, growth);
   }
 
   bool AddKey(KeyMark key, bool is_exclusive) {
@@ -144,17 +171,27 @@ class PartBuilder {
       return std::ranges::binary_search(is_exclusive ? part.keys : part.exclusive_keys, key);
     };
     if (shard.foreign.Contains(slot) || std::ranges::any_of(shard.locks, forbids)) return false;
-    is_contended_ = std::ranges::any_of(shard.parts, excludes) ||
-                    std::ranges::contains(is_exclusive ? part_.keys : part_.exclusive_keys, key);
+    const auto earlier = is_exclusive
+                             ? std::span(part_.keys).first(earlier_keys_)
+                             : std::span(part_.exclusive_keys).first(earlier_exclusive_keys_);
+    is_contended_ =
+        std::ranges::any_of(shard.parts, excludes) || std::ranges::contains(earlier, key);
     if (is_contended_) return false;
     part_.keys.push_back(key);
     if (is_exclusive) part_.exclusive_keys.push_back(key);
     return true;
   }
 
-  // False: it is too large for the log, or would change something.
-  bool MeasureRead(const CommandSpec& spec, const DataCommand& command) {
+  // `growth`: by the unit's earlier writes, which have not run. False: it is too large for the log
+  // or for this part, or would change something.
+  bool MeasureRead(const CommandSpec& spec, const DataCommand& command, std::uint64_t growth) {
+    if (measuring_cost_ >= kMeasuringCostMax) {
+      is_contended_ = !is_first_reader_;
+      return false;
+    }
     Keyspace& rows = txn_.rows();
+    const std::uint64_t steps_before = BoundedReadBudget().steps();
+    std::size_t room = growth;
     rows.SetBudget(BoundedReadBudget());
     bool fits = true;
     try {
@@ -162,8 +199,8 @@ class PartBuilder {
                               .now = txn_.now(),
                               .limits = txn_.limits(),
                               .due_is_gone = true});
-      const std::size_t room = RoomOf(spec.run(read, command.arguments));
-      if (room > kSmallReplyBytesMax) room_ += room;
+      const Reply reply = spec.run(read, command.arguments);
+      room = reply.type == Reply::Type::kInteger ? 0 : growth + RoomOf(reply);
     } catch (const CommandError&) {  // NOLINT(bugprone-empty-catch): its reply is small
     } catch (const OverBudget&) {
       fits = false;
@@ -172,6 +209,10 @@ class PartBuilder {
     } catch (const KeyDue&) {
       fits = false;
     }
+    fits = fits && room < kMeasuringCostMax;
+    if (fits && room > kSmallReplyBytesMax) room_ += room;
+    measuring_cost_ +=
+        (fits ? room : 0) + (kCostOfBudgetStep * (rows.budget().steps() - steps_before));
     rows.SetBudget({});
     return fits;
   }
@@ -179,6 +220,13 @@ class PartBuilder {
   Transaction& txn_;
   ParkedPart part_;  // its keys are not sorted yet
   DataCommand command_;
+  std::uint64_t measuring_cost_ = 0;
+
+  // Of the current unit.
+  std::size_t earlier_keys_ = 0;  // how many of the part's are of earlier units
+  std::size_t earlier_exclusive_keys_ = 0;
+  bool is_first_reader_ = true;
+  std::map<KeyMark, std::uint64_t> writes_;  // the sum of GrowthBy
   std::size_t room_ = 0;
   bool is_contended_ = false;
 };
@@ -261,16 +309,17 @@ class PartRunner {
                  std::size_t reply_bytes) {
     const bool must_run = kind != PieceKind::kWhole && SpecOf(command).IsWrite();
     const std::uint64_t bytes_max = must_run ? 0 : rows_.applied().command_bytes_max;
-    const std::uint64_t cost_before = std::exchange(cost_, kRunCostMax);  // if it is rolled back
+    const std::uint64_t cost_before =
+        std::exchange(cost_, kRunCostMax);  // if it exceeds its budget
     rows_.SetBudget({});
     return RunWithinBudget(rows_, bytes_max, options, [&] {
       Reply reply = RunDataCommand(command, rows_, options);
       rows_.ChargeLastEdit();
+      cost_ = cost_before + rows_.budget().bytes() + (kCostOfBudgetStep * rows_.budget().steps());
       if (const std::size_t room = RoomOf(reply);
           bytes_max != 0 && room > kSmallReplyBytesMax && reply_bytes + room > kPartReplyBytesMax) {
         throw OverBudget{Reply::Error("TRYAGAIN its reply has outgrown its room; not applied")};
       }
-      cost_ = cost_before + rows_.budget().bytes() + (kCostOfBudgetStep * rows_.budget().steps());
       return reply;
     });
   }

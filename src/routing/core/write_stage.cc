@@ -209,6 +209,11 @@ bool WriteStage::JoinBundle() {
       !(may_join_traffic_ && routing().bundler->HasTraffic() && !routing().events->wants_keys())) {
     return false;
   }
+  // Parking so much would take long enough for the shard to count as silent.
+  constexpr std::size_t kUnitBytesMax = 4 << 20;
+  std::size_t bytes = 0;
+  for (const Open& open : open_) bytes += open.command.size();
+  if (bytes > kUnitBytesMax) return false;
   auto unit = std::make_shared<Unit>();
   std::optional<Slot> last_slot;
   bool spans_slots = false;
