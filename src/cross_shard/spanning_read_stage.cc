@@ -192,6 +192,8 @@ void SpanningReadStage::Walk(Round& round) {
     if (outcome->kind == ReadOutcome::Kind::kWouldBlock) round.pause = Pause::kWouldBlock;
     if (outcome->kind == ReadOutcome::Kind::kNeedsLog) round.pause = Pause::kNeedsLog;
     if (outcome->kind != ReadOutcome::Kind::kReply) return;
+    // Only its shard knows whether a watched key has been absent all the time.
+    if (answers_[open.index].spec->node.runs_queue && outcome->reply == Reply::NullArray()) return;
     const std::size_t bytes = ReplyMemoryBytes(outcome->reply);
     if (!Hold(round, bytes)) return;
     round.pause = Pause::kNone;

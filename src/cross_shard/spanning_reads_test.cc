@@ -98,6 +98,20 @@ TEST_F(SpanningReadsTest, AKeyThatCameAndWentIsAChange) {
   EXPECT_EQ(EndRead(), "*2\r\n$-1\r\n$-1\r\n");
 }
 
+TEST_F(SpanningReadsTest, AWatchedKeyThatIsAbsentAbortsOnlyIfItHasChanged) {
+  const std::vector<Words> across = {{"MULTI"}, {"GET", "b"}, {"EXEC"}};
+  client_.Run({"WATCH", "a"});
+  EXPECT_EQ(client_.Pipeline(across), "+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n");
+
+  client_.Run({"WATCH", "a"});
+  EXPECT_EQ(client_.Pipeline({{"MULTI"}, {"GET", "a"}, {"EXEC"}, {"GET", "b"}}),
+            "+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n$-1\r\n");
+
+  client_.Run({"WATCH", "a"});
+  other_.Pipeline({{"SET", "a", "1"}, {"DEL", "a"}});
+  EXPECT_EQ(client_.Pipeline(across), "+OK\r\n+QUEUED\r\n*-1\r\n");
+}
+
 TEST_F(SpanningReadsTest, FlushAndSwapAreChanges) {
   for (const Words& change : {Words{"FLUSHDB"}, Words{"SWAPDB", "0", "1"}}) {
     groups_[2]->grants_at_once = true;
