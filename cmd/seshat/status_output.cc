@@ -82,12 +82,14 @@ std::string LimitSection(const v1::LimitReport& limit) {
         fmt::format("Its busiest keys: \"{}\"", fmt::join(limit.busy_keys(), "\", \"")));
   }
   if (!limit.advice().empty()) lines.push_back(limit.advice());
-  if (limit.spanning_percent() > 0) {
+  // A smaller share neither prevents a split nor limits the cluster.
+  const bool spans = limit.spanning_percent() >= 10 || limit.kind() == "coordinator";
+  if (spans && limit.spanning_percent() > 0) {
     lines.push_back(fmt::format(
         "{}% of the commands need the coordinator when their keys are in several shards.",
         limit.spanning_percent()));
   }
-  if (!limit.spanning_prefixes().empty()) {
+  if (spans && !limit.spanning_prefixes().empty()) {
     lines.push_back(fmt::format("Prefixes that need a hash tag: \"{}\"",
                                 fmt::join(limit.spanning_prefixes(), "\", \"")));
   }

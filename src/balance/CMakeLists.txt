@@ -4,4 +4,5 @@ seshat_layer(balance
   PUBLIC seshat::base seshat::cluster seshat::ports
   PRIVATE seshat::proto fmt::fmt
   TESTS
-    leader_move_test.cc limit_finder_test.cc planner_test.cc survey_test.cc)
+    leader_move_test.cc limit_finder_test.cc planner_splits_test.cc planner_test.cc
+    survey_test.cc)

@@ -219,14 +219,17 @@ void NodeBalancer::ExportMetrics(const ClusterState& state) const {
 }
 
 NodeReport NodeBalancer::MakeReport() {
+  const std::shared_ptr<const ClusterState> state = ports_.cluster->Get();
+  // Below this level some nodes may not measure their load, so no shard must be merged as cold.
+  const bool allows_merges = state->feature_level >= kFeatureLevelKeptReplies;
   NodeReport report{.uptime = ports_.clock->Now() - started_at_,
                     .log_sync = ports_.fitness->sync_latency(),
                     .is_full = ports_.is_full && ports_.is_full(),
                     .is_behind = IsCatchingUp(ports_.groups->Find(kFirstDataGroup).get()),
                     .known_term = known_.first,
                     .known_version = known_.second,
-                    .replicas = ports_.cluster->Get()->ReplicasOfAShard(options_.replicas),
-                    .count_min = options_.count_min};
+                    .replicas = state->ReplicasOfAShard(options_.replicas),
+                    .count_min = allows_merges ? options_.count_min : 0};
   if (!std::exchange(is_load_reported_, true)) report.load = load_;
   for (const auto& [group, driver] : ports_.groups->All()) {
     const Term term(driver->view().term);

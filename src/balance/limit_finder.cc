@@ -7,6 +7,8 @@
 #include <cmath>
 #include <cstddef>
 #include <optional>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "load_rules.h"
@@ -36,11 +38,19 @@ class LimitFinder {
   ClusterLimit OfCoordinator(const Node& busiest) const;
   ClusterLimit OfCpu(const Node& busiest) const;
   ClusterLimit OfOneNode(const Node& busiest) const;
+  static ClusterLimit Uneven(const Node& busiest, std::string advice);
+  bool Leads(const Node& node) const {
+    return std::ranges::contains(condition_.shards, node.id, &ShardCondition::leader);
+  }
+  bool HasMostClients(const Node& node) const {
+    return total_.ShareOf(node.condition.commands_taken) * static_cast<double>(nodes_.size()) > 2;
+  }
   double Percent(double part) const { return 100 * total_.ShareOf(part); }
 
   const ClusterCondition& condition_;
   const BalanceOptions& options_;
   const std::size_t replicas_;
+  const bool has_bundles_;
   std::vector<Node> nodes_;  // those that report
   std::size_t serving_ = 0;  // shards with slots
   ShardTraffic total_;
@@ -51,7 +61,8 @@ LimitFinder::LimitFinder(const ClusterState& state, const ClusterCondition& cond
                          const BalanceOptions& options)
     : condition_(condition),
       options_(options),
-      replicas_(state.ReplicasOfAShard(options.replicas)) {
+      replicas_(state.ReplicasOfAShard(options.replicas)),
+      has_bundles_(state.feature_level >= kFeatureLevelKeptReplies) {
   for (std::size_t i = 0; i < state.members.size(); ++i) {
     if (condition.nodes[i].silence >= kSilentAfter) continue;
     nodes_.push_back({state.members[i].id, condition.nodes[i]});
@@ -70,7 +81,11 @@ ClusterLimit LimitFinder::Find() const {
   // A cluster client divides its pipelines, but not a command.
   const bool spans = NeedsCoordinator({.commands = total_.commands, .spanning = total_.spanning});
   if (limit.kind == "coordinator") {
-    limit.cluster_mode_helps = !spans;
+    limit.cluster_mode_helps = !spans && has_bundles_;
+    if (!spans && !has_bundles_) {
+      limit.advice =
+          "Finish the upgrade. Until then, all writes across shards need the coordinator.";
+    }
   } else if (limit.kind == "cpu" || limit.kind == "node") {
     limit.cluster_mode_helps = total_.ShareOf(forwarded_) >= kForwardedShareMin;
   }
@@ -89,7 +104,11 @@ ClusterLimit LimitFinder::FindKind() const {
   const Node& busiest = *std::ranges::max_element(
       nodes_, {}, [](const Node& node) { return node.condition.cpu.Highest(); });
   if (busiest.condition.cpu.Highest() >= kBusyCpu) {
+    if (!IsLoadOnKeys(total_)) {
+      return Uneven(busiest, "Commands on keys do not cause it. See `seshat top`.");
+    }
     if (std::optional<ClusterLimit> limit = OfBusyKey(busiest)) return *limit;
+    if (!Leads(busiest) && HasMostClients(busiest)) return OfOneNode(busiest);
     if (NeedsCoordinator(total_)) return OfCoordinator(busiest);
     const bool is_any_idle = std::ranges::any_of(
         nodes_, [](const Node& node) { return node.condition.cpu.Highest() < kIdleCpu; });
@@ -159,21 +178,22 @@ ClusterLimit LimitFinder::OfCpu(const Node& busiest) const {
 }
 
 ClusterLimit LimitFinder::OfOneNode(const Node& busiest) const {
-  ClusterLimit limit{.kind = "node",
-                     .summary = fmt::format("The load is uneven: {}.",
-                                            CpuText(busiest.id, busiest.condition.cpu))};
-  const double taken = total_.ShareOf(busiest.condition.commands_taken);
-  if (serving_ > 1 && taken * static_cast<double>(nodes_.size()) > 2) {
-    limit.advice =
+  if (HasMostClients(busiest) && (serving_ > 1 || !Leads(busiest))) {
+    return Uneven(
+        busiest,
         fmt::format("Clients send {:.0f}% of the commands to that node. Connect them to all nodes.",
-                    100 * taken);
-  } else if (total_.commands < 1) {
-    limit.advice = "Commands on keys do not cause it. See `seshat top`.";
-  } else {
-    limit.advice = options_.is_on ? "The balancer spreads a load that lasts, as far as slots allow."
-                                  : "Turn shards.balance on.";
+                    Percent(busiest.condition.commands_taken)));
   }
-  return limit;
+  return Uneven(busiest, options_.is_on
+                             ? "The balancer spreads a load that lasts, as far as slots allow."
+                             : "Turn shards.balance on.");
+}
+
+ClusterLimit LimitFinder::Uneven(const Node& busiest, std::string advice) {
+  return {
+      .kind = "node",
+      .summary = fmt::format("The load is uneven: {}.", CpuText(busiest.id, busiest.condition.cpu)),
+      .advice = std::move(advice)};
 }
 
 }  // namespace

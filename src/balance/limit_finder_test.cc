@@ -15,6 +15,7 @@ using testing::HasSubstr;
 class LimitFinderTest : public testing::Test {
  protected:
   void Make(std::uint64_t nodes, std::uint64_t shards, double cpu) {
+    state_.feature_level = kFeatureLevelKeptReplies;
     for (std::uint64_t id = 1; id <= nodes; ++id) {
       state_.members.emplace_back().id = NodeId(id);
       condition_.nodes.push_back({.cpu = {.of_quota = cpu}});
@@ -46,7 +47,7 @@ TEST_F(LimitFinderTest, ThreeNodesWithABusyLeaderNeedMoreAndPipelinesNeedTwiceAs
   Make(3, 1, 0.3);
   condition_.nodes[0].cpu = {.of_quota = 0.2, .of_thread = 0.95, .thread = "apply-1"};
   EXPECT_EQ(Find().kind, "cpu");
-  EXPECT_THAT(Find().summary, HasSubstr("node 1 uses 95% of a core in its thread apply-1"));
+  EXPECT_THAT(Find().summary, HasSubstr("apply-1 of node 1 runs or waits for a core 95%"));
   EXPECT_EQ(Find().advice, "Grow to at least 4 nodes.");
   EXPECT_TRUE(Find().more_nodes_help);
 
@@ -92,6 +93,33 @@ TEST_F(LimitFinderTest, NamesANodeThatHasAllTheClients) {
 
   EXPECT_EQ(Find().kind, "node");
   EXPECT_THAT(Find().advice, HasSubstr("100% of the commands to that node"));
+}
+
+TEST_F(LimitFinderTest, NamesAFollowerThatHasAllTheClientsOfTheOnlyShard) {
+  Make(3, 1, 0.2);
+  condition_.nodes[0].commands_taken = 0;
+  condition_.nodes[1] = {.cpu = {.of_quota = 0.9}, .commands_taken = 1000};
+
+  EXPECT_THAT(Find().advice, HasSubstr("Connect them to all nodes"));
+}
+
+TEST_F(LimitFinderTest, BlamesNoKeyForTheCostOfOtherCommands) {
+  Make(3, 1, 0.9);
+  for (const ShardTraffic& traffic :
+       {ShardTraffic{.commands = 1, .by_slot = {{Slot(7), 1}}},
+        ShardTraffic{.commands = 9000, .keyless = 8000, .by_slot = {{Slot(7), 1000}}}}) {
+    condition_.shards[0].traffic = traffic;
+    EXPECT_THAT(Find().advice, HasSubstr("Commands on keys do not cause it"));
+    EXPECT_FALSE(Find().more_nodes_help);
+  }
+}
+
+TEST_F(LimitFinderTest, AnUnfinishedUpgradeLeavesAllPipelinesToTheCoordinator) {
+  Make(6, 2, 0.8);
+  state_.feature_level = kFeatureLevelResilient;
+  condition_.shards[0].traffic.pipelined = 600;
+
+  EXPECT_THAT(Find().advice, HasSubstr("Finish the upgrade"));
 }
 
 }  // namespace

@@ -11,6 +11,11 @@
 
 namespace seshat {
 
+bool IsLoadOnKeys(const ShardTraffic& traffic) {
+  constexpr double kCommandsMin = 20;  // a second
+  return traffic.commands - traffic.keyless >= std::max(kCommandsMin, traffic.keyless);
+}
+
 bool NeedsCoordinator(const ShardTraffic& traffic) {
   constexpr double kCoordinatedShareMax = 0.1;
   return traffic.ShareOf(traffic.spanning + traffic.pipelined) > kCoordinatedShareMax;
@@ -51,8 +56,8 @@ std::string CpuText(NodeId node, const CpuUse& cpu) {
   if (cpu.of_quota >= cpu.of_thread) {
     return fmt::format("node {} uses {:.0f}% of its CPU", node.value(), percent);
   }
-  return fmt::format("node {} uses {:.0f}% of a core in its thread {}", node.value(), percent,
-                     cpu.thread);
+  return fmt::format("the thread {} of node {} runs or waits for a core {:.0f}% of the time",
+                     cpu.thread, node.value(), percent);
 }
 
 }  // namespace seshat

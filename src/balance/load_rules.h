@@ -32,6 +32,9 @@ inline std::uint64_t ColdLoadMax(const BalanceOptions& options) {
   return HeavyLoad(options) / 50;
 }
 
+// Whether commands on keys can be the reason why a node is busy.
+bool IsLoadOnKeys(const ShardTraffic& traffic);
+
 // Whether so many commands would need the coordinator that a split would slow them all down.
 bool NeedsCoordinator(const ShardTraffic& traffic);
 
@@ -47,7 +50,7 @@ std::size_t NodesForASplit(const ShardTraffic& traffic, std::size_t replicas);
 // Drops all but the busiest of ShardTraffic::by_slot.
 void KeepBusiestSlots(ShardTraffic& traffic);
 
-// "node 1 uses 93% of its CPU"
+// "node 1 uses 93% of its CPU", or how busy its thread is.
 std::string CpuText(NodeId node, const CpuUse& cpu);
 
 }  // namespace seshat

@@ -394,7 +394,7 @@ std::string Plan::WhyBusy(const Shard& shard) const {
   if (!condition.is_hot && node.busy_for <= LoadPatience(options_)) return "";
   // Just after a move, the figures still count the slots that have left.
   if (condition.unchanged_for < LoadPatience(options_) || condition.is_held ||
-      traffic.commands < 1 || DominantSlot(traffic) || NeedsCoordinator(traffic) ||
+      !IsLoadOnKeys(traffic) || DominantSlot(traffic) || NeedsCoordinator(traffic) ||
       !HasSpareHost(shard)) {
     return "";
   }
@@ -622,9 +622,11 @@ bool Plan::Even(Distribution& distribution, bool of_leaders,
     less = WeightText(remedy.weight, distribution.WeightOf(remedy.to, remedy.weight));
   }
   for (const Distribution::Shift& shift : remedy.shifts) {
+    const bool is_direct = shift.from == remedy.from && shift.to == remedy.to;
     take(shift, cause,
-         fmt::format("node {} has {}, node {} has {}", hosts_[remedy.from].id.value(), more,
-                     hosts_[remedy.to].id.value(), less));
+         fmt::format("{}node {} has {}, node {} has {}",
+                     is_direct ? "" : "one of several moves, because ",
+                     hosts_[remedy.from].id.value(), more, hosts_[remedy.to].id.value(), less));
     distribution.Apply(shift);
   }
   return !remedy.shifts.empty();

@@ -68,6 +68,7 @@ void WriteLoad(const NodeLoad& load, v1::NodeLoad& message) {
     rates.set_bundled(traffic.bundled);
     rates.set_pipelined(traffic.pipelined);
     rates.set_spanning(traffic.spanning);
+    rates.set_keyless(traffic.keyless);
     for (const auto& [slot, rate] : traffic.by_slot) {
       rates.add_slots(slot.value());
       rates.add_slot_commands(rate);
@@ -82,7 +83,8 @@ NodeLoad ReadLoad(const v1::NodeLoad& message) {
     traffic = {.commands = SaneFigure(rates.commands()),
                .bundled = SaneFigure(rates.bundled()),
                .pipelined = SaneFigure(rates.pipelined()),
-               .spanning = SaneFigure(rates.spanning())};
+               .spanning = SaneFigure(rates.spanning()),
+               .keyless = SaneFigure(rates.keyless())};
     for (int i = 0; i < std::min(rates.slots_size(), rates.slot_commands_size()); ++i) {
       traffic.by_slot[ReadSlot(rates.slots(i))] = SaneFigure(rates.slot_commands(i));
     }

@@ -194,7 +194,7 @@ TEST_F(SurveyTest, ANodeIsBehindWhileItReportsThat) {
 TEST(ReportsTest, ComeBackFromTheirBytesAndOtherBytesAreRefused) {
   const ShardFigures figures{GroupId(2), NodeId(3), Term(4), 5, 6, 7, 8, true};
   const CpuUse cpu{0.5, 0.25, "raft-1"};
-  const NodeLoad load{cpu, 9, {{GroupId(2), {4, 3, 2, 1, {{Slot(7), 2}}}}}};
+  const NodeLoad load{cpu, 9, {{GroupId(2), {9, 3, 2, 1, 0.5, {{Slot(7), 2}}}}}};
   const LoadSummary summary{{{NodeId(3), cpu}}, {"key", "a", "b", true, true, Slot(0), 8}};
   const NodeReport report{{figures}, seconds(1), seconds(2), true, true, Term(3), 4, 5, 6, load};
   const Briefing briefing{Term(1), 2, {figures}, {{GroupId(2), NodeId(1)}}, {"step"}, summary};

@@ -16,7 +16,7 @@ namespace seshat {
 namespace {
 
 constexpr Duration kCpuInterval = std::chrono::seconds(5);
-// No thread uses more than its process. Below this many cores they are not worth reading.
+// The threads of a process that uses fewer cores than this are not worth reading.
 constexpr double kCoresForThreadsMin = 0.15;
 // The threads through which all work of a shard passes. Source: docs/threads.md.
 constexpr std::array<std::string_view, 6> kSerialThreads = {"raft-",      "apply-", "scripts",
@@ -44,6 +44,14 @@ std::optional<TaskTime> ReadTaskTime(const std::filesystem::path& stat) {
   if (!(fields >> user_ticks >> system_ticks)) return std::nullopt;
   return TaskTime{line.substr(open + 1, close - open - 1),
                   (user_ticks + system_ticks) / static_cast<double>(sysconf(_SC_CLK_TCK))};
+}
+
+// Source: the kernel's sched-stats documentation.
+double SecondsWaitedForCore(const std::filesystem::path& schedstat) {
+  double running_ns = 0;
+  double waiting_ns = 0;
+  std::ifstream(schedstat) >> running_ns >> waiting_ns;
+  return waiting_ns / 1e9;
 }
 
 }  // namespace
@@ -74,8 +82,10 @@ void CpuMeter::MeasureThreads(double seconds) {
     const auto is_named = [&](std::string_view name) { return time->name.starts_with(name); };
     if (!time || std::ranges::none_of(kSerialThreads, is_named)) continue;
     const std::string id = task->path().filename();
-    thread_seconds_[id] = time->seconds;
-    const double use = before.contains(id) ? (time->seconds - before.at(id)) / seconds : 0;
+    // Other programs may leave a saturated thread much less than a core.
+    const double busy = time->seconds + SecondsWaitedForCore(task->path() / "schedstat");
+    thread_seconds_[id] = busy;
+    const double use = before.contains(id) ? (busy - before.at(id)) / seconds : 0;
     if (use <= use_.of_thread) continue;
     use_.of_thread = use;
     use_.thread = time->name;

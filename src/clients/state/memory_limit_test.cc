@@ -122,6 +122,9 @@ TEST_F(MemoryLimitTest, CpuUseIsOfTheCurrentQuotaAndOfTheBusiestSerialThread) {
 
   Write("sys/fs/cgroup/cpu.max", "50000 100000\n");
   EXPECT_EQ(read(), (CpuUse{1, 0.2, "apply-1"}));
+
+  Write("proc/self/task/2/schedstat", "1 6000000000 1\n");
+  EXPECT_EQ(read(), (CpuUse{1, 0.8, "apply-1"}));
 }
 
 }  // namespace

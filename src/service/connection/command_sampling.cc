@@ -60,14 +60,14 @@ void AddWatchedKeys(const MultiState& multi, SampledKeys& keys) {
   for (const WatchedKey& watched : multi.watched.List()) keys.push_back(watched.key);
 }
 
-// What the keys have in common, up to a colon; or else the first key up to its first colon.
+// What the keys have in common, up to a colon; or else the first key up to its first colon, if any.
 std::string_view PrefixOfKeys(const SampledKeys& keys) {
   std::string_view common = keys.front();
   for (const std::string_view key : keys) {
     common = {common.begin(), std::ranges::mismatch(common, key).in1};
   }
   const std::size_t colon = common.contains(':') ? common.rfind(':') : keys.front().find(':');
-  return keys.front().substr(0, colon == std::string_view::npos ? 0 : colon + 1);
+  return colon == std::string_view::npos ? keys.front() : keys.front().substr(0, colon + 1);
 }
 
 void CountLoad(const Session& session, const RoutingTable& table, const TakenCommand& command,
@@ -77,9 +77,13 @@ void CountLoad(const Session& session, const RoutingTable& table, const TakenCom
   SampledKeys keys = DataKeysOf(spec, command.arguments);
   if (keys.empty()) {
     // A script that declares no key may use any.
-    if (!Has(spec.flags, CommandFlag::kRunsScripts) || spec.keys.count_at == 0) return;
+    const bool is_script = Has(spec.flags, CommandFlag::kRunsScripts) && spec.keys.count_at != 0;
+    const bool uses_shards =
+        Has(spec.flags, CommandFlag::kReadOnly) || Has(spec.flags, CommandFlag::kPubSub);
+    if (!is_script && !uses_shards) return;
     const Slot slot(static_cast<Slot::Value>(random.Below(kSlotCount)));
-    return clients.load.Add(table.ShardOf(slot), slot, &ShardTraffic::spanning, weight);
+    return clients.load.Add(table.ShardOf(slot), slot,
+                            is_script ? &ShardTraffic::spanning : &ShardTraffic::keyless, weight);
   }
   const Slot slot = SlotOf(keys[random.Below(keys.size())]);
   const MultiState& multi = session.multi;

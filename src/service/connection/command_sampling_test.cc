@@ -33,6 +33,14 @@ TEST_F(CommandSamplingTest, CountsEachCommandOnKeysHoweverItIsSent) {
   EXPECT_EQ(CountsOf({{"MULTI"}, {"INCR", "a"}, {"INCR", "b"}, {"EXEC"}}), (Counts{2, 2, 0, 0}));
 }
 
+TEST_F(CommandSamplingTest, CountsCommandsOnAllKeysAndMessagesApart) {
+  client_.Pipeline({{"KEYS", "*"}, {"SCAN", "0"}, {"GET", "a"}, {"PING"}, {"PUBLISH", "c", "m"}});
+
+  const ShardTraffic traffic = node_.service().TakeTraffic()[kFirstDataGroup];
+  EXPECT_EQ(traffic.commands, 4);
+  EXPECT_EQ(traffic.keyless, 3);
+}
+
 TEST_F(CommandSamplingTest, FindsWhatWouldNeedTheCoordinator) {
   const TestClient::Command script{"EVAL", "return 1", "1", "a"};
   EXPECT_EQ(CountsOf({script, script}), (Counts{2, 0, 0, 0}));

@@ -17,6 +17,7 @@ struct ShardTraffic {
   double bundled = 0;    // they go with commands or keys of other slots, without the coordinator
   double pipelined = 0;  // they need the coordinator because their pipeline has other slots
   double spanning = 0;   // they need the coordinator because their own keys are in several slots
+  double keyless = 0;    // such as KEYS, SCAN and PUBLISH
   std::map<Slot, double> by_slot = {};  // may lack all but the busiest
 
   void Add(const ShardTraffic& other, double factor = 1) {
@@ -24,6 +25,7 @@ struct ShardTraffic {
     bundled += factor * other.bundled;
     pipelined += factor * other.pipelined;
     spanning += factor * other.spanning;
+    keyless += factor * other.keyless;
     for (const auto& [slot, count] : other.by_slot) by_slot[slot] += factor * count;
   }
   double ShareOf(double part) const { return commands > 0 ? part / commands : 0; }
@@ -36,7 +38,8 @@ using TrafficByShard = std::map<GroupId, ShardTraffic>;
 // Threads: a value type.
 struct CpuUse {
   double of_quota = 0;  // 1: the process uses all the CPU time that it may
-  // Of the busiest thread whose work cannot go to another thread. 1: a whole core.
+  // Of the busiest thread whose work cannot go to another thread. 1: it always runs, or waits for a
+  // core.
   double of_thread = 0;
   std::string thread = {};  // its name
 
