@@ -97,8 +97,8 @@ CommandResult RunNodeAdd(const OperatorClient& asked, const NodeFlags& flags, bo
   v1::AddMemberRequest request;
   request.set_node_id(flags.node);
   request.set_internal_address(flags.internal_address);
-  Result<OperatorAnswer> answer =
-      SendWithRetries(Idempotent::kYes, [&] { return asked.Change(request); });
+  const auto send = flags.waits ? SendInTurn : SendWithRetries;
+  Result<OperatorAnswer> answer = send(Idempotent::kYes, [&] { return asked.Change(request); });
   const Result<v1::StatusReport> status = asked.GetStatus();
   std::string good =
       status && IsVoter(*status, flags.node)

@@ -26,7 +26,8 @@ std::optional<std::string> ChangeUnderWay(const ClusterState& state) {
     if (member.is_leaving && state.HasShardsToGiveAway(member.id)) continue;
     if (member.is_leaving) return fmt::format("node {} is leaving", member.id.value());
     if (!state.IsPlaced(member.id)) {
-      return fmt::format("node {} is joining; removing it calls it back", member.id.value());
+      return fmt::format("node {0} is joining; wait, or cancel that by `seshat node remove {0}`",
+                         member.id.value());
     }
   }
   return std::nullopt;

@@ -174,7 +174,7 @@ Result<std::uint64_t> ParseBytes(std::string_view text, std::uint64_t min, std::
   const std::optional<std::uint64_t> bytes = ParseByteSize(text);
   if (!bytes || *bytes < min || *bytes > max) {
     return InvalidValue(
-        fmt::format("a size from {} to {} bytes, such as 4096, 512mb or 1GiB", min, max));
+        fmt::format("a size from {} to {} bytes; units such as mb and GiB are accepted", min, max));
   }
   return *bytes;
 }

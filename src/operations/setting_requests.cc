@@ -72,6 +72,12 @@ void RequestSettingChange(Service& service, const std::string& name,
     if (!value) return service.ChangeClusterSettings({{parameter, std::nullopt}}, std::move(done));
     const Result<std::string> text = CanonicalShardSetting(parameter, *value);
     if (!text) return done(InvalidSettingValue(text.error()));
+    if (parameter == "shards.replicas" && (*text == "1" || *text == "2")) {
+      return done(
+          MakeError(ErrorCode::kInvalidArgument,
+                    "the number counts the leader too, and fewer than 3 replicas survive no "
+                    "failure; to have so few, set it in the configuration of every node"));
+    }
     return service.ChangeClusterSettings({{parameter, *text}}, std::move(done));
   }
   if (!value || !IsEffectiveRedisParameter(parameter)) {

@@ -97,7 +97,7 @@ ClusterSteward::ClusterSteward(const NodeConfig& config, NodeIdentity identity,
   if (!config.join) return;
   const std::string member = PeerAddressOf(config.join->ToString());
   joining_.emplace(
-      member,
+      config.join->ToString(),
       [transport = ports.transport, member](std::string request, MonotonicTime deadline,
                                             UniqueFunction<void(Result<std::string>)> done) {
         transport->AskToJoin(member, std::move(request), deadline, std::move(done));

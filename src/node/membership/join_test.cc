@@ -163,7 +163,7 @@ TEST_F(JoinAttemptsTest, OneQuestionAtATimeAndAPauseBetween) {
   EXPECT_EQ(Round().value(), std::nullopt);
   EXPECT_EQ(asked.size(), 1u);
   Answer(MakeError(ErrorCode::kUnavailable, "nobody there"));
-  EXPECT_EQ(attempts.problem(), "nobody there");
+  EXPECT_EQ(attempts.problem(), "nobody there; is that the internal address of a running member?");
   EXPECT_EQ(Round().value(), std::nullopt);
   EXPECT_EQ(asked.size(), 1u);
 

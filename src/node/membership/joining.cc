@@ -41,6 +41,7 @@ void JoinAttempts::OnAnswer(const Result<std::string>& answer) {
   if (!answer) {
     problem_ = answer.error().message();
     is_permanent = answer.error().code() == ErrorCode::kPermissionDenied;
+    if (!is_permanent) problem_ += "; is that the internal address of a running member?";
   } else if (Result<JoinReply> reply = DecodeJoinReply(*answer); !reply) {
     problem_ = reply.error().message();
   } else if (reply->refusal.empty()) {

@@ -128,6 +128,14 @@ Future<Status> ShareSettings(std::shared_ptr<Subsystems> node, ShardCalls calls,
                              SettingsChange change) {
   std::shared_ptr<const ClusterState> state = node->env.Cluster();
   if (!state->IsBootstrapped()) co_return MakeError(ErrorCode::kUnavailable, kNoClusterState);
+  const auto sets_balancer = [](const auto& setting) {
+    return setting.first.starts_with("shards.") && setting.second;
+  };
+  if (state->feature_level < kFeatureLevelKeptReplies &&
+      std::ranges::any_of(change, sets_balancer)) {
+    co_return MakeError(ErrorCode::kFailedPrecondition,
+                        "nodes of an older release would ignore it; finish the upgrade first");
+  }
   const std::string command = EncodeSettingsChange(change);
   const Result<std::string> encoded = co_await CommitSettings(calls, command);
   if (!encoded) co_return std::unexpected(encoded.error());
