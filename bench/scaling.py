@@ -10,6 +10,7 @@ import dataclasses
 import json
 import os
 import pathlib
+import statistics
 import sys
 import tempfile
 from collections.abc import Callable, Iterator
@@ -85,17 +86,34 @@ def limited_cluster(nodes: int, options: argparse.Namespace) -> Iterator[Cluster
             yield cluster
 
 
-def measure(nodes: int, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    with limited_cluster(nodes, options) as cluster:
-        pids = [node.process.pid for node in cluster.nodes]
+def run_once(case: str, cluster: Cluster, options: argparse.Namespace) -> tuple[float, float]:
+    """Requests a second, and the share of their quota that the nodes have used."""
+    pids = [node.process.pid for node in cluster.nodes]
+    before = processor_us(pids)
+    rate = CASES[case][0](cluster, options.seconds)
+    cores = (processor_us(pids) - before) / 1e6 / (options.seconds + WARM_UP_SECONDS)
+    return rate, cores / len(pids) / options.cores
+
+
+def measure(options: argparse.Namespace) -> Iterator[dict[str, Any]]:
+    """The clusters take turns, because the speed of a shared machine drifts."""
+    with contextlib.ExitStack() as stack:
+        clusters = [stack.enter_context(limited_cluster(nodes, options))
+                    for nodes in (3, *options.nodes)]
         for case in options.cases:
-            if case == "shared-script":
-                cluster.leader().client().flushall()  # its keys are counters
-            before = processor_us(pids)
-            rate = CASES[case][0](cluster, options.seconds)
-            cores = (processor_us(pids) - before) / 1e6 / (options.seconds + WARM_UP_SECONDS)
-            yield {"case": case, "nodes": nodes, "requests a second": rate,
-                   "share of the quota": cores / nodes / options.cores}
+            if case == "shared-script":  # its keys are counters
+                for cluster in clusters:
+                    cluster.leader().client().flushall()
+            rounds = [[run_once(case, cluster, options) for cluster in clusters]
+                      for _ in range(options.rounds)]
+            for index, cluster in enumerate(clusters):
+                rates, shares = zip(*(each[index] for each in rounds), strict=True)
+                ratios = [each[index][0] / each[0][0] for each in rounds]
+                yield {"case": case, "nodes": len(cluster.nodes),
+                       "requests a second": statistics.median(rates),
+                       "share of the quota": statistics.median(shares),
+                       "ratio": statistics.median(ratios),
+                       "lowest": min(ratios), "highest": max(ratios)}
 
 
 def main() -> None:
@@ -103,7 +121,8 @@ def main() -> None:
                                      formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     parser.add_argument("--cores", type=float, default=len(os.sched_getaffinity(0)) / 20,
                         help="the quota of each node")
-    parser.add_argument("--seconds", type=float, default=10, help="of each case and size")
+    parser.add_argument("--seconds", type=float, default=4, help="of each case, size and round")
+    parser.add_argument("--rounds", type=int, default=5, help="whose medians count")
     parser.add_argument("--cases", nargs="+", choices=CASES, default=list(CASES))
     parser.add_argument("--nodes", nargs="*", type=int, choices=(6, 9), default=[9],
                         help="the sizes that are compared with 3 nodes")
@@ -115,11 +134,7 @@ def main() -> None:
     parser.add_argument("--plots", type=pathlib.Path, default=ROOT / "build", help="a directory")
     options = parser.parse_args()
     print(machine())
-    rows = [row for nodes in (3, *options.nodes) for row in measure(nodes, options)]
-    rows.sort(key=lambda row: list(CASES).index(row["case"]))
-    base = {row["case"]: row["requests a second"] for row in rows if row["nodes"] == 3}
-    for row in rows:
-        row["ratio"] = row["requests a second"] / base[row["case"]]
+    rows = list(measure(options))
     print(f"\n{options.cores:g} cores a node\n")
     print(f"| {' | '.join(rows[0])} |\n{'|---' * len(rows[0])}|")
     for case, *figures in (row.values() for row in rows):
