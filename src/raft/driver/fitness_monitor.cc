@@ -128,12 +128,14 @@ void NodeFitnessMonitor::Round(MonotonicTime due) {
                              .links = ports_.links(),
                              .skew = skew_};
   FitnessReport own;
+  bool suspects_disk = false;
   bool wants_probe = false;
   bool wants_traffic = false;
   {
     const MutexLock lock(mutex_);
     judge_.Update(sample, now);
     own = judge_.own();
+    suspects_disk = judge_.SuspectsDisk();
     wants_probe = judge_.WantsProbe();
     wants_traffic = judge_.WantsTraffic();
     should_yield_ = judge_.ShouldYield();
@@ -146,7 +148,7 @@ void NodeFitnessMonitor::Round(MonotonicTime due) {
   FindGroupsWithoutSpace();
   ++rounds_;
   if (wants_probe && rounds_ % 2 == 0) ports_.probe_disk();
-  if (wants_probe) SampleCpuWaits(now);
+  if (suspects_disk) SampleCpuWaits(now);
   SendReports(sample.links, has_changed || wants_probe);
   if (wants_traffic) RepeatReports(sample.links, now);
   if (has_changed) backoffs_.clear();

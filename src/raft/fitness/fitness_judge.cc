@@ -79,6 +79,7 @@ void FitnessJudge::Update(const FitnessSample& sample, MonotonicTime now) {
   });
   std::erase_if(peers_, [&](const auto& peer) { return !heard_at_.contains(peer.first); });
   UpdateLinks(sample.links);
+  has_synced_ = sample.disk.log_syncs.value() > Duration(0);
   syncs_.Add(sample.disk.log_syncs);
   reads_.Add(sample.disk.reads);
   cpu_waits_.Add(sample.cpu_waits);
@@ -199,10 +200,19 @@ FitnessReport FitnessJudge::ReportFor(NodeId peer) const {
   return report;
 }
 
-bool FitnessJudge::WantsProbe() const {
+bool FitnessJudge::IsAnySuspect(Duration (*latency_of)(const FitnessReport&)) const {
   const Duration suspect = std::min(options_.latency_min, options_.stall_min / 4);
-  const auto is_suspect = [&](const auto& peer) { return DiskLatencyOf(peer.second) >= suspect; };
-  return DiskLatencyOf(own_) >= suspect || std::ranges::any_of(peers_, is_suspect);
+  const auto is_suspect = [&](const auto& peer) { return latency_of(peer.second) >= suspect; };
+  return latency_of(own_) >= suspect || std::ranges::any_of(peers_, is_suspect);
+}
+
+bool FitnessJudge::SuspectsDisk() const {
+  return IsAnySuspect(DiskLatencyOf);
+}
+
+bool FitnessJudge::WantsProbe() const {
+  if (!has_synced_) return SuspectsDisk();
+  return IsAnySuspect([](const FitnessReport& report) { return report.read_latency; });
 }
 
 bool FitnessJudge::WantsTraffic() const {

@@ -59,6 +59,8 @@ class FitnessJudge {
   const FitnessReports& peers() const { return peers_; }
   Duration sync_latency() const { return syncs_.typical(); }
   // Whether some node's disk may be slow, so that the figures of all must be current.
+  bool SuspectsDisk() const;
+  // Whether this node's own work does not give those figures. A probe is costly for a busy node.
   bool WantsProbe() const;
   // Whether some link loses packets, so that idle links need traffic for a comparison.
   bool WantsTraffic() const;
@@ -84,6 +86,7 @@ class FitnessJudge {
   Impairment Observe(const FitnessSample& sample) const;
   bool IsSlow(Impairment kind, const LatencyHistory& history) const;
   bool LosesPackets() const;
+  bool IsAnySuspect(Duration (*latency_of)(const FitnessReport&)) const;
   // Whether the peer's figures are clearly better than those that show `kind` here.
   bool IsFreeOf(Impairment kind, const FitnessReport& peer) const;
   bool WouldLeadBetter(NodeId peer) const;
@@ -103,6 +106,7 @@ class FitnessJudge {
 
   FitnessReport own_;
   Impairment observed_ = Impairment::kNone;  // in the last interval
+  bool has_synced_ = false;                  // likewise
   MonotonicTime refusal_deferred_until_;
   MonotonicTime impaired_until_;
   MonotonicTime probation_until_;

@@ -157,6 +157,16 @@ TEST_F(FitnessJudgeTest, PeersWithoutFiguresAreProbedInsteadOfTrusted) {
   EXPECT_TRUE(judges.at(2).WantsProbe());
 }
 
+TEST_F(FitnessJudgeTest, SlowSyncsMakeOnlyIdleNodesProbe) {
+  machines[1].sync = 200ms;
+  machines[3].sync = 0ms;
+  Pass(5s);
+
+  EXPECT_FALSE(judges.at(1).WantsProbe());
+  EXPECT_FALSE(judges.at(2).WantsProbe());
+  EXPECT_TRUE(judges.at(3).WantsProbe());
+}
+
 TEST_F(FitnessJudgeTest, NothingMovesIfAllSlowDownOrStallSoonAfterTheLeader) {
   machines[1].read = 200ms;
   EXPECT_FALSE(Pass(1s));
