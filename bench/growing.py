@@ -10,10 +10,8 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import os
-import pathlib
 import statistics
 import sys
-import tempfile
 import threading
 import time
 import types
@@ -22,18 +20,15 @@ from typing import Any
 
 from cgroups import quotas
 from compare import machine
-from delays import started_cluster
 from programs import BENCH, jobs_a_second
-from scaling import SET, PlainLoad
-from servers import ROOT
+from scaling import SET, PlainLoad, limited_cluster
 
 from cluster import Cluster, run, wait_until  # noqa: E402 (servers.py has set the path)
 
 NODES = 9
 DEADLINE_S = 600  # from the first join until the cluster is at rest
-RUN_S = 10
-RUNS = 3  # of each measurement
-QUEUE_CONCURRENCY = 100
+RUN_S = 5
+ROUNDS = 5
 # The balancer would have split by then.
 LEFT_ALONE_S = 150
 
@@ -41,16 +36,16 @@ LEFT_ALONE_S = 150
 Load = Callable[[Any], float]
 
 
-def queue(serving: Any, jobs: int) -> float:
+def queue(serving: Any, jobs: int, concurrency: int) -> float:
     """The program ends only when each of its jobs has been completed."""
     node = serving.nodes[0]
     return jobs_a_second("node", BENCH / "queue_bullmq.js", node.client_port, node.host, jobs,
-                         QUEUE_CONCURRENCY)
+                         concurrency)
 
 
 def fresh_queue(serving: Any) -> float:
     serving.nodes[0].client().flushall()  # completed jobs would pile up
-    return queue(serving, 4000)
+    return queue(serving, jobs=2000, concurrency=100)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -127,7 +122,9 @@ def grow(cluster: Cluster, case: Case, limit: Callable[[Any], None], at_once: in
 
 
 def shrink(cluster: Cluster) -> None:
-    with repeating(lambda serving: queue(serving, 100), cluster.nodes[:1]):
+    # A worker takes its jobs one by one, and renews no lock before it has them all. On nodes this
+    # slow, the locks of a hundred would expire.
+    with repeating(lambda serving: queue(serving, jobs=100, concurrency=10), cluster.nodes[:1]):
         for node in cluster.nodes[3:]:
             removed = run(cluster.node(1).command_to_ask("node", "remove", node.id),
                           deadline_s=DEADLINE_S)
@@ -139,34 +136,31 @@ def shrink(cluster: Cluster) -> None:
 
 def measure(name: str, options: argparse.Namespace) -> bool:
     case = CASES[name]
-    with (tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build") as directory,
-          started_cluster(pathlib.Path(directory), has_delays=options.delays) as cluster,
-          contextlib.ExitStack() as limits):
+    with contextlib.ExitStack() as stack:
         def limit(node: Any) -> None:
-            if not limits.enter_context(quotas([node.process.pid], options.cores)):
+            if not stack.enter_context(quotas([node.process.pid], options.cores)):
                 sys.exit("this benchmark needs CPU cgroups; run it as root")
 
-        def rate() -> float:
-            return statistics.median(case.load(cluster) for _ in range(RUNS))
-
-        for node in cluster.nodes:
-            limit(node)
-        before = rate()
-        print(f"\n{name}: {before:,.0f} a second on 3 nodes")
+        cluster = stack.enter_context(limited_cluster(3, options))
+        print(f"\n{name}: {case.load(cluster):,.0f} a second on 3 nodes")
         print(cluster.node(1).status()["limit"]["summary"], flush=True)
         seconds = grow(cluster, case, limit, options.at_once)
-        after = rate()
+        # The speed of a shared machine drifts, so the grown cluster takes turns with a small one.
+        with limited_cluster(3, options) as small:
+            rounds = [(case.load(small), case.load(cluster)) for _ in range(ROUNDS)]
+        ratios = sorted(grown / before for before, grown in rounds)
+        ratio = statistics.median(ratios)
         show_status(cluster)
         shape = "not as it should be" if seconds is None else f"at rest after {seconds:.0f} s"
-        print(f"{name}: {after:,.0f} a second on {NODES} nodes, {shape}. The ratio is "
-              f"{after / before:.2f}, and its goal {case.ratio_min:g}.", flush=True)
+        print(f"{name}: {NODES} nodes are {shape}. The ratio is {ratio:.2f} ({ratios[0]:.2f} to "
+              f"{ratios[-1]:.2f}), and its goal {case.ratio_min:g}.", flush=True)
         keys = cluster.node(1).client().dbsize()
         begun = time.monotonic()
         shrink(cluster)
         print(f"{name}: back on 3 nodes after {time.monotonic() - begun:.0f} s; no job was lost")
         if cluster.node(1).client().dbsize() < keys:
             sys.exit("keys were lost")
-    return seconds is not None and after / before >= case.ratio_min
+    return seconds is not None and ratio >= case.ratio_min
 
 
 def main() -> None:
@@ -179,6 +173,7 @@ def main() -> None:
                         help="how many nodes start together; the next wait until these are ready")
     parser.add_argument("--delays", action="store_true",
                         help="add the network and disk delays of a deployment")
+    parser.set_defaults(pipeline_order="connection")
     options = parser.parse_args()
     print(machine())
     results = [measure(name, options) for name in options.cases]
