@@ -76,6 +76,8 @@ def ask_all(node, request, expected, clients=CLIENTS):
     def ask(_):
         with connect(node) as connection, connection.makefile("rb") as replies:
             connection.sendall(request)
+            if replies.peek(1).startswith(b"-"):
+                return replies.readline()
             for start in range(0, len(expected), 1 << 20):
                 part = expected[start:start + (1 << 20)]
                 if (got := replies.read(len(part))) != part:

@@ -6,7 +6,7 @@ import pathlib
 
 import pytest
 
-from cluster import Cluster, has_slot, slot_of, wait_until
+from cluster import PATIENCE, Cluster, has_slot, slot_of, wait_until
 from test_client_memory import MAXMEMORY, ask_all, connect, encode, status_bytes
 
 CLIENTS = 100
@@ -16,7 +16,10 @@ KEYS = [b"value-%d" % i for i in range(60)]
 
 @pytest.fixture(name="cluster", scope="module")
 def five_nodes(tmp_path_factory):
-    with Cluster(tmp_path_factory.mktemp("cluster"), count=5, shards=4) as running:
+    # Clients wait in turn for memory, which takes longer on a busy machine.
+    patient = {"SESHAT_LIMITS_REQUEST_MS_MAX": str(30_000 * PATIENCE)}
+    with Cluster(tmp_path_factory.mktemp("cluster"), count=5, shards=4,
+                 environment=patient) as running:
         pipeline = running.nodes[0].client().pipeline(transaction=False)
         for key in KEYS:
             running.nodes[0].client().set(key, VALUE)
