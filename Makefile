@@ -1,6 +1,6 @@
 # The same entries that CI calls, by habit. Each is one script; read those.
 .PHONY: run test check check-full lint bench bench-growth bench-import soak upgrade format docs
-.PHONY: chaos qualify package check-packages check-containers check-import
+.PHONY: bench-sweep chaos qualify package check-packages check-containers check-import
 .PHONY: check-arm64 check-debian-13
 
 run:
@@ -44,6 +44,9 @@ bench:
 
 bench-growth:
 	./scripts/bench-growth $(ARGS)
+
+bench-sweep:
+	./scripts/bench-sweep $(ARGS)
 
 bench-import:
 	./scripts/build release seshat

@@ -1,23 +1,9 @@
-"""The data and the cases of bench/growth.py. Complexities are those of Redis's documentation.
+"""The data, and the cases of the commands on it. See cases.py for the templates."""
 
-A template is a list of commands, separated by semicolons:
-
-    {n}            the size; also {half} and {hundredth}
-    [ ... ]        repeated for j = 1 to n
-    [/10 ... ]     repeated for j = 1 to n / 10
-    {j}            outside brackets, a different number from 1 to n in each call
-    {m}, {place}   member j, and its longitude and latitude; members sort like their numbers
-    {v}            a short value
-    @text          a long value, whose length is proportional to n
-    @reply         the last reply of the case's setup
-    @NAME          an entry of LUA or of json_words
-
-A case may change `tmp` and `out`, which are deleted before each setup, and database 1.
-"""
-
-import dataclasses
-import enum
 import json
+import random
+
+from cases import constant, linear, log, n_log_n
 
 LUA = {
     "get": "return redis.call('HGET', KEYS[1], ARGV[1])",
@@ -52,51 +38,21 @@ DATA = (
     "COPY stream pending; XGROUP CREATE pending g 0; XREADGROUP GROUP g c STREAMS pending >",
     "XGROUP CREATE crowd g 0 MKSTREAM; [/10 XGROUP CREATECONSUMER crowd g {m};]",
     "[/10 XGROUP CREATE crowd {m} 0;]",
+    "HSET wide [/100 {m} @10kb] a @10kb b @10kb c @10kb",
     "FUNCTION LOAD @library",
-    "JSON.SET doc $ @document",
-    "JSON.MSET [/10 doc:{j} $ {j}]",
 )
+JSON_DATA = ("JSON.SET doc $ @document", "JSON.MSET [/10 doc:{j} $ {j}]")
 
 
-def json_words(size: int) -> dict[str, bytes]:
-    """Templates cannot hold brackets and braces."""
+def named_words(size: int) -> dict[str, bytes]:
+    """Long values, and those with characters that a template cannot hold."""
     document = {"list": list(range(size)), "map": {f"m{j}": {"id": j} for j in range(size)},
                 "number": 2, "text": "x", "flag": True}
-    return {"@document": json.dumps(document).encode(), "@filter": b"$.map[?(@.id>9)]"}
-
-
-class Complexity(enum.Enum):
-    CONSTANT = "O(1)"
-    LOG = "O(log N)"
-    LINEAR = "O(N)"
-    N_LOG_N = "O(N log N)"
-
-
-@dataclasses.dataclass(frozen=True)
-class Case:
-    complexity: Complexity
-    template: str
-    setup: str = ""  # runs before each round and is not measured
-    calls: int = 1  # in each round
-    returns_nothing: bool = False  # otherwise nil, 0 or an empty reply means a broken case
-    error: str = ""  # the start of the expected error
-
-
-def constant(template: str, setup: str = "", calls: int = 200, returns_nothing: bool = False,
-             error: str = "") -> Case:
-    return Case(Complexity.CONSTANT, template, setup, calls, returns_nothing, error)
-
-
-def log(template: str, setup: str = "", returns_nothing: bool = False) -> Case:
-    return Case(Complexity.LOG, template, setup, 200, returns_nothing)
-
-
-def linear(template: str, setup: str = "") -> Case:
-    return Case(Complexity.LINEAR, template, setup)
-
-
-def n_log_n(template: str, setup: str = "") -> Case:
-    return Case(Complexity.N_LOG_N, template, setup)
+    noise = random.Random(1)
+    return {**{f"@{name}": source.encode() for name, source in LUA.items()},
+            "@text": noise.randbytes(size * 16), "@10kb": noise.randbytes(10_000),
+            "@30kb": noise.randbytes(30_000), "@document": json.dumps(document).encode(),
+            "@filter": b"$.map[?(@.id>9)]"}
 
 
 TEXT, HASH, LIST, SET, ZSET, LEX, GEO, HLL, STREAM, PENDING, CROWD = (
@@ -107,9 +63,10 @@ FUTURE_S = 4_000_000_000
 
 KEYS = (
     linear("COPY hash out"),
+    linear("COPY text out"),
     constant("DBSIZE"),
     linear("DEL tmp", HASH),
-    linear("DEL [/10 gone:{j}]", "MSET [/10 gone:{j} x]"),
+    linear("DEL [/10 tmp:{j}]", "MSET [/10 tmp:{j} x]"),
     linear("DUMP hash"),
     linear("DUMP pending"),
     linear("RESTORE out 0 @reply", "HSET tmp [/4 {m} {v}]; DUMP tmp"),
@@ -119,6 +76,8 @@ KEYS = (
     constant("EXISTS hash key:{j}"),
     linear("EXISTS [key:{j}]"),
     constant("EXPIRE tmp 100000", HASH),
+    constant("EXPIRE tmp 100000", "SET tmp @30kb", calls=1),
+    constant("TTL tmp", "SET tmp @30kb"),
     constant(f"EXPIREAT tmp {FUTURE_S}", HASH),
     constant("PEXPIRE tmp 100000000", HASH),
     constant(f"PEXPIREAT tmp {FUTURE_S}000", HASH),
@@ -131,8 +90,8 @@ KEYS = (
     constant("MEMORY USAGE hash"),
     linear("MEMORY USAGE hash SAMPLES 0"),
     constant("MOVE tmp 1", f"SELECT 1; DEL tmp; SELECT 0; {HASH}", calls=1),
-    constant("OBJECT ENCODING hash"),
-    constant("OBJECT FREQ hash"),
+    *(constant(f"OBJECT ENCODING {key}") for key in ("hash", "list", "set", "zset")),
+    constant("OBJECT FREQ hash", error="ERR An LFU"),
     constant("OBJECT REFCOUNT hash"),
     constant("RANDOMKEY"),
     # RENAME copies a value that changes its shard; Redis Cluster refuses that. {tmp} is a hash tag.
@@ -144,8 +103,9 @@ KEYS = (
     n_log_n("SORT tmp BY key:* GET key:* STORE out", "RPUSH tmp [/10 {j}]"),
     n_log_n("SORT_RO set ALPHA LIMIT 0 10"),
     # Redis documents O(N) for N clients that watch or block.
-    constant("SESHAT.EXPIRY HOLD; SESHAT.EXPIRY RELEASE", calls=20),
-    constant("SESHAT.RAISEREVISIONS", calls=20),
+    constant("SESHAT.EXPIRY HOLD; SESHAT.EXPIRY RELEASE", calls=20).compared_with(
+        "SET tmp x; DEL tmp"),
+    constant("SESHAT.RAISEREVISIONS", calls=20).compared_with("SET tmp x"),
     constant("SWAPDB 0 1; SWAPDB 0 1", calls=20),
     constant("TOUCH hash"),
     constant("TYPE hash"),
@@ -163,7 +123,7 @@ STRINGS = (
     constant("GET key:{j}"),
     linear("DIGEST text"),
     linear("DELEX tmp IFDNE 0123456789abcdef", TEXT),
-    constant("SET tmp {v}; DELIFEQ tmp {v}"),
+    constant("SET tmp {v}; DELIFEQ tmp {v}").compared_with("SET tmp {v}; DELEX tmp IFEQ {v}"),
     linear("MSETEX {n} [key:{j} {j}] KEEPTTL"),
     # Redis documents O(1) for these, but transfers every byte of the value.
     linear("GET text"),
@@ -177,7 +137,7 @@ STRINGS = (
     linear("LCS tmp out", "[/100 APPEND tmp {m};] SET out {v}{m}"),
     linear("MGET [key:{j}]"),
     linear("MSET [key:{j} {j}]"),
-    linear("MSETNX [/10 new:{j} {j}]", "DEL [/10 new:{j}]"),
+    linear("MSETNX [/10 tmp:{j} {j}]", "DEL [/10 tmp:{j}]"),
     constant("SET key:{j} {j}"),
     constant("SETEX tmp 100000 {v}"),
     constant("PSETEX tmp 100000000 {v}"),
@@ -196,13 +156,14 @@ STRINGS = (
     constant("PFADD tmp new{j}", HLL, returns_nothing=True),
     linear("PFADD tmp [{m}]"),
     constant("PFCOUNT hll"),
+    constant("PFADD tmp new{j}; PFCOUNT tmp", HLL),
     linear("PFCOUNT [/100 hll:{j}]"),
     linear("PFMERGE out [/100 hll:{j}]"),
     constant("PFDEBUG ENCODING hll"),
-    constant("SESHAT.GETV key:{j}"),
-    constant("SESHAT.CAS text 1 {v}", returns_nothing=True),
-    constant("SESHAT.TRANSACT 1 key:{j} PUT 1 {j}"),
-    linear("SESHAT.RANGE key: LIMIT 10"),
+    constant("SESHAT.GETV key:{j}").compared_with("GET key:{j}"),
+    constant("SESHAT.CAS tmp:{j} 0 {v}", "DEL [tmp:{j}]").compared_with("SET tmp:{j} {v} NX"),
+    constant("SESHAT.TRANSACT 1 key:{j} PUT 1 {j}").compared_with("SET key:{j} {j}"),
+    linear("SESHAT.RANGE key: LIMIT 10").compared_with("KEYS key:1?"),
 )
 
 HASHES = (
@@ -214,6 +175,7 @@ HASHES = (
     constant("HINCRBY tmp n{j} 1", HASH),
     constant("HINCRBYFLOAT tmp n{j} 1.5", HASH),
     linear("HKEYS hash"),
+    linear("HKEYS wide"),
     constant("HLEN hash"),
     linear("HMGET hash [{m}]"),
     constant("HMSET tmp {m} x", HASH),
@@ -346,13 +308,13 @@ PLACES = (
     log("GEODIST geo {m} {m}"),
     log("GEOHASH geo {m}"),
     log("GEOPOS geo {m}"),
-    log("GEORADIUS geo 20 0.25 6 km"),
-    log("GEORADIUS_RO geo 20 0.25 6 km"),
+    log("GEORADIUS geo {place} 6 km"),
+    log("GEORADIUS_RO geo {place} 6 km"),
     log("GEORADIUSBYMEMBER geo {m} 1 km"),
     log("GEORADIUSBYMEMBER_RO geo {m} 1 km"),
-    log("GEOSEARCH geo FROMLONLAT 20 0.25 BYBOX 12 12 km ASC"),
+    log("GEOSEARCH geo FROMLONLAT {place} BYBOX 12 12 km ASC"),
     n_log_n("GEOSEARCH geo FROMLONLAT 20 0.25 BYRADIUS 9000 km ASC"),
-    log("GEOSEARCHSTORE out geo FROMLONLAT 20 0.25 BYRADIUS 6 km"),
+    log("GEOSEARCHSTORE out geo FROMLONLAT {place} BYRADIUS 6 km"),
 )
 
 STREAMS = (
@@ -404,10 +366,12 @@ DOCUMENTS = (
         "ARRAPPEND tmp $.list [{j}]", "ARRINSERT tmp $.list 0 1", "ARRPOP tmp $.list 0",
         "ARRTRIM tmp $.list 1 {half}", "CLEAR tmp $.map.*", "DEL tmp @filter",
         "FORGET tmp $.list.*", "MERGE tmp $ @document", "NUMINCRBY tmp $..id 1",
-        "NUMMULTBY tmp $.list.* 2", "NUMPOWBY tmp $.number 2", "SET tmp $.number 3",
+        "NUMMULTBY tmp $.list.* 2", "SET tmp $.number 3",
         "SET tmp $..id null", 'STRAPPEND tmp $.text "y"', "TOGGLE tmp $.flag")),
-    linear("RESTORE out 0 @reply", "DUMP doc"),
-    linear("SESHAT.TOJSON tmp", "SET tmp @document"),
+    linear("JSON.NUMPOWBY tmp $.number 2", "COPY doc tmp").compared_with(
+        "JSON.NUMMULTBY tmp $.number 2"),
+    linear("RESTORE out 0 @reply", "DUMP doc").compared_with("JSON.SET out $ @document", ""),
+    linear("SESHAT.TOJSON tmp", "SET tmp @document").compared_with("JSON.SET out $ @document"),
 )
 
 TRANSACTIONS_AND_SCRIPTS = (
@@ -415,7 +379,8 @@ TRANSACTIONS_AND_SCRIPTS = (
     linear("MULTI; [/10 INCR key:{j};] EXEC"),
     linear("MULTI; [/5 SET key:{j} {j}; MEMORY USAGE text;] EXEC"),
     linear("MULTI; [/10 INCR key:{j};] DISCARD"),
-    linear("MULTI; SESHAT.ATOMIC; [/10 INCR key:{j};] EXEC"),
+    linear("MULTI; SESHAT.ATOMIC; [/10 INCR key:{j};] EXEC").compared_with(
+        "MULTI; [/10 INCR key:{j};] EXEC"),
     constant("WATCH hash; UNWATCH"),
     linear("WATCH [/10 key:{j}]; MULTI; SET tmp x; EXEC"),
     linear("WATCH [/10 absent:{j}]; MULTI; SET tmp x; EXEC"),
@@ -431,9 +396,9 @@ TRANSACTIONS_AND_SCRIPTS = (
 
 # These remove the data, so they come last.
 FLUSHES = (
-    linear("FLUSHDB", "SELECT 1; SET other x; SELECT 0; MSET [key:{j} {j}]"),
-    linear("FLUSHALL", "MSET [key:{j} {j}]"),
+    linear("MSET [tmp:{j} {j}]; FLUSHDB", "SELECT 1; SET other x; SELECT 0"),
+    linear("MSET [tmp:{j} {j}]; FLUSHALL"),
 )
 
-CASES = (*KEYS, *STRINGS, *HASHES, *LISTS, *SETS, *SORTED_SETS, *PLACES, *STREAMS, *DOCUMENTS,
-         *TRANSACTIONS_AND_SCRIPTS, *FLUSHES)
+DATA_CASES = (*KEYS, *STRINGS, *HASHES, *LISTS, *SETS, *SORTED_SETS, *PLACES, *STREAMS,
+              *DOCUMENTS, *TRANSACTIONS_AND_SCRIPTS, *FLUSHES)
