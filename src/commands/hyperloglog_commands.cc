@@ -1,8 +1,5 @@
 // PFADD, PFCOUNT, PFMERGE, and what Redis's tests ask: PFDEBUG and PFSELFTEST. Source: Redis 7.0,
 // hyperloglog.c.
-//
-// Redis keeps an estimate with the registers once it was asked for. A read here changes nothing:
-// counting again is cheaper than a log entry.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -36,36 +33,46 @@ std::optional<HyperLogLog> Find(Transaction& txn, std::string_view key) {
   return found;
 }
 
-void Store(Transaction& txn, std::string_view key, HyperLogLog value) {
-  value.ForgetEstimate();
-  SetString(txn, key, value.Encode(), StringValue(txn, key).expires_at());
+void Store(Transaction& txn, std::string_view key, const HyperLogLog& value) {
+  SetString(txn, key, value.bytes(), StringValue(txn, key).expires_at());
 }
 
 Reply PfAdd(Transaction& txn, Arguments args) {
-  const std::optional<HyperLogLog> old = Find(txn, args[1]);
-  HyperLogLog value = old.value_or(HyperLogLog());
-  bool changed = !old.has_value();
-  for (std::string_view element : args.subspan(2)) changed = value.Add(element) || changed;
-  if (changed) Store(txn, args[1], value);
-  return Reply::Integer(changed ? 1 : 0);
+  std::optional<HyperLogLog> value = Find(txn, args[1]);
+  const bool is_new = !value;
+  if (is_new) value.emplace().ForgetEstimate();
+  const bool has_changed = value->Add(args.subspan(2)) || is_new;
+  if (has_changed) Store(txn, args[1], *value);
+  return Reply::Integer(has_changed ? 1 : 0);
 }
 
-// The union of `keys`. Only a single key keeps its cached estimate.
-HyperLogLog UnionOf(Transaction& txn, Arguments keys) {
-  HyperLogLog all = Find(txn, keys[0]).value_or(HyperLogLog());
-  if (keys.size() > 1) all.ForgetEstimate();
-  for (std::string_view key : keys.subspan(1)) {
-    if (const std::optional<HyperLogLog> other = Find(txn, key)) all.Merge(*other);
+// Merges the values of `keys` into `all`. Returns whether one of them is dense.
+bool MergeAll(Transaction& txn, Arguments keys, HyperLogLog::Registers& all) {
+  bool is_dense = false;
+  for (const std::string_view key : keys) {
+    const std::optional<HyperLogLog> value = Find(txn, key);
+    if (value) value->MergeInto(all);
+    is_dense |= value && value->is_dense();
   }
-  return all;
+  return is_dense;
 }
 
 Reply PfCount(Transaction& txn, Arguments args) {
-  return Reply::Integer(static_cast<std::int64_t>(UnionOf(txn, args.subspan(1)).Estimate()));
+  if (args.size() == 2) {
+    const std::optional<HyperLogLog> value = Find(txn, args[1]);
+    return Reply::Integer(value ? static_cast<std::int64_t>(value->Estimate()) : 0);
+  }
+  HyperLogLog::Registers all{};
+  MergeAll(txn, args.subspan(1), all);
+  return Reply::Integer(static_cast<std::int64_t>(HyperLogLog::EstimateOf(all)));
 }
 
 Reply PfMerge(Transaction& txn, Arguments args) {
-  Store(txn, args[1], UnionOf(txn, args.subspan(1)));
+  HyperLogLog target = Find(txn, args[1]).value_or(HyperLogLog());
+  HyperLogLog::Registers all = target.registers();
+  const bool is_dense = MergeAll(txn, args.subspan(2), all);
+  target.Assign(all, is_dense);
+  Store(txn, args[1], target);
   return Reply::Ok();
 }
 
@@ -81,8 +88,10 @@ Reply PfDebug(Transaction& txn, Arguments args) {
                      : Reply::Bulk(value->DescribeRuns());
   }
   if (!is("getreg") && !is("todense")) ThrowQuoting("ERR Unknown PFDEBUG subcommand '{}'", args[1]);
-  value->MakeDense();
-  if (!was_dense) Store(txn, args[2], *value);
+  if (!was_dense) {
+    value->Assign(value->registers(), /*is_dense=*/true);
+    Store(txn, args[2], *value);
+  }
   if (is("todense")) return Reply::Integer(was_dense ? 0 : 1);
   std::vector<Reply> registers;
   for (std::uint8_t longest : value->registers()) registers.push_back(Reply::Integer(longest));
@@ -94,15 +103,13 @@ Reply PfDebug(Transaction& txn, Arguments args) {
 Reply PfSelfTest(Transaction& /*txn*/, Arguments /*args*/) {
   constexpr std::uint64_t kElements = 100'000;
   HyperLogLog value;
-  value.ForgetEstimate();
-  std::uint64_t next = 10;
-  for (std::uint64_t count = 1; count <= kElements; ++count) {
-    value.Add(std::to_string(count));
-    if (count != next) continue;
-    next *= 10;
+  std::vector<std::string> elements;
+  for (std::uint64_t count = 10; count <= kElements; count *= 10) {
+    while (elements.size() < count) elements.push_back(std::to_string(elements.size() + 1));
+    value.Add(std::vector<std::string_view>(std::from_range, elements));
     const double error = static_cast<double>(value.Estimate()) / static_cast<double>(count) - 1;
-    const std::optional<HyperLogLog> decoded = HyperLogLog::Decode(value.Encode());
-    if (std::abs(error) > 4 * 1.04 / 128 || !decoded || decoded->registers() != value.registers()) {
+    if (std::abs(error) > 4 * 1.04 / 128 || !HyperLogLog::Decode(value.bytes()) ||
+        HyperLogLog::EstimateOf(value.registers()) != value.Estimate()) {
       return Reply::Error(fmt::format("TESTFAILED {} elements: error {}", count, error));
     }
   }

@@ -33,9 +33,10 @@ std::optional<std::uint64_t> HashOfHyperLogLog(std::string_view bytes) {
   if (bytes.size() > HyperLogLog::kBytesMax || !HyperLogLog::IsOne(bytes, bytes.size())) {
     return std::nullopt;
   }
-  const std::optional<HyperLogLog> decoded = HyperLogLog::Decode(bytes);
+  const std::optional<HyperLogLog> decoded = HyperLogLog::Decode(std::string(bytes));
   if (!decoded) return std::nullopt;
-  return XXH3_64bits(decoded->registers().data(), decoded->registers().size());
+  const HyperLogLog::Registers registers = decoded->registers();
+  return XXH3_64bits(registers.data(), registers.size());
 }
 
 bool ExpireTogether(const RdbKey& a, const RdbKey& b, std::int64_t tolerance_ms) {

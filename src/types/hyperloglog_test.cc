@@ -7,6 +7,10 @@
 namespace seshat {
 namespace {
 
+bool Add(HyperLogLog& value, std::string_view element) {
+  return value.Add({&element, 1});
+}
+
 TEST(HyperLogLogTest, EstimatesAndSizesAreThoseOfRedis) {
   struct Case {
     int elements;
@@ -19,19 +23,36 @@ TEST(HyperLogLogTest, EstimatesAndSizesAreThoseOfRedis) {
                              {10000, 9973, 12304},
                              {100000, 100853, 12304}};
   HyperLogLog value;
-  value.ForgetEstimate();
   int added = 0;
   for (const Case& expected : kCases) {
-    for (; added < expected.elements; ++added) value.Add("e" + std::to_string(added));
+    for (; added < expected.elements; ++added) Add(value, "e" + std::to_string(added));
 
-    std::string bytes = value.Encode();
+    std::string bytes = value.bytes();
     bytes.replace(5, 3, "any");  // not used, but Redis leaves them as they are
 
     EXPECT_EQ(value.Estimate(), expected.estimate);
     EXPECT_EQ(bytes.size(), expected.bytes);
     ASSERT_TRUE(HyperLogLog::IsOne(bytes, bytes.size()));
-    EXPECT_EQ(HyperLogLog::Decode(bytes)->Encode(), bytes);
+    HyperLogLog copy = HyperLogLog::Decode(bytes).value();
+    copy.Assign(value.registers());
+    EXPECT_EQ(copy.bytes(), bytes);
+    EXPECT_EQ(HyperLogLog::EstimateOf(value.registers()), expected.estimate);
   }
+}
+
+TEST(HyperLogLogTest, BothFormsHaveTheSameRegistersAndEstimateAfterEachElement) {
+  HyperLogLog sparse;
+  HyperLogLog dense;
+  dense.Assign({}, /*is_dense=*/true);
+
+  for (int i = 0; i < 1000; ++i) {
+    const std::string element = std::to_string(i * i % 997);
+
+    ASSERT_EQ(Add(sparse, element), Add(dense, element));
+    ASSERT_EQ(sparse.Estimate(), dense.Estimate());
+  }
+  EXPECT_FALSE(sparse.is_dense());
+  EXPECT_EQ(sparse.registers(), dense.registers());
 }
 
 TEST(HyperLogLogTest, AnEstimateBeyond63BitsIsTheSameOnEveryCpu) {
@@ -46,8 +67,8 @@ TEST(HyperLogLogTest, AnEstimateBeyond63BitsIsTheSameOnEveryCpu) {
 
 TEST(HyperLogLogTest, DamagedRegistersAreFound) {
   HyperLogLog value;
-  value.Add("a");
-  const std::string bytes = value.Encode();
+  Add(value, "a");
+  const std::string bytes = value.bytes();
 
   EXPECT_FALSE(HyperLogLog::Decode(bytes + '\x01').has_value());
   EXPECT_FALSE(HyperLogLog::Decode(bytes + '\x7f').has_value());

@@ -9,51 +9,54 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace seshat {
 
-// Threads: a value type; owned by its user.
+// It works on the stored bytes. Threads: a value type; owned by its user.
 class HyperLogLog {
  public:
+  static constexpr std::size_t kRegisters = 16384;
   static constexpr std::size_t kHeaderBytes = 16;
   // Of values that can be sound: no register takes more than two bytes.
-  static constexpr std::size_t kBytesMax = kHeaderBytes + 2 * 16384;
+  static constexpr std::size_t kBytesMax = kHeaderBytes + (2 * kRegisters);
+  using Registers = std::array<std::uint8_t, kRegisters>;
 
+  HyperLogLog();  // of no elements
   // Whether bytes of a string, of which `start` are the first ones, claim to be one.
   static bool IsOne(std::string_view start, std::uint64_t size);
   // Empty when the registers are damaged. Pre: IsOne.
-  static std::optional<HyperLogLog> Decode(std::string_view bytes);
-  std::string Encode() const;
+  static std::optional<HyperLogLog> Decode(std::string bytes);
+  const std::string& bytes() const { return bytes_; }
 
-  // True: a register changed.
-  bool Add(std::string_view element);
-  void Merge(const HyperLogLog& other);
+  // True: a register has changed.
+  bool Add(std::span<const std::string_view> elements);
   std::uint64_t Estimate() const;
-  // Whether each register has room of its own. Small values become so when they grow.
-  bool is_dense() const { return is_dense_; }
-  void MakeDense() { is_dense_ = true; }
-  const std::array<std::uint8_t, 16384>& registers() const { return registers_; }
-  // The runs of a value that is not dense, as PFDEBUG DECODE shows them. Pre: EncodeSparse can.
+  static std::uint64_t EstimateOf(const Registers& registers);
+  // Marks the estimate in the header as out of date. Every change does so too.
+  void ForgetEstimate();
+
+  Registers registers() const;
+  // Raises each register of `all` to this value's.
+  void MergeInto(Registers& all) const;
+  // The value is dense afterwards if it was, if `is_dense`, or if the sparse form would be too
+  // long.
+  void Assign(const Registers& registers, bool is_dense = false);
+
+  // Whether each register has room of its own, instead of a place in a run of equal ones.
+  bool is_dense() const;
+  // The runs, as PFDEBUG DECODE shows them. Pre: it is not dense.
   std::string DescribeRuns() const;
-  // Marks the estimate that is kept with the registers as out of date.
-  void ForgetEstimate() { kept_estimate_ |= kIsOutdated; }
 
  private:
-  static constexpr std::size_t kRegisters = 16384;
-  static constexpr std::uint64_t kIsOutdated = std::uint64_t{1} << 63;
+  explicit HyperLogLog(std::string bytes) : bytes_(std::move(bytes)) {}
 
-  void DecodeDense(std::string_view bytes);
-  bool DecodeSparse(std::string_view bytes);  // false: they are damaged
-  // Runs of equal registers; nothing if they would take too much, or one is too high for it.
-  std::optional<std::string> EncodeSparse() const;
-  std::string EncodeDense() const;
+  std::string_view body() const { return std::string_view(bytes_).substr(kHeaderBytes); }
 
-  std::array<std::uint8_t, kRegisters> registers_{};
-  bool is_dense_ = false;         // once a value is, it stays so
-  std::array<char, 3> unused_{};  // of the header; kept as they are
-  std::uint64_t kept_estimate_ = 0;
+  std::string bytes_;
 };
 
 }  // namespace seshat
