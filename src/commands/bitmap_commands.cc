@@ -1,6 +1,7 @@
 // Commands on strings as arrays of bits. Bit 0 is the highest one of the first byte.
 // Source: Redis 7.0, bitops.c.
 #include <algorithm>
+#include <array>
 #include <bit>
 #include <cstdint>
 #include <cstring>
@@ -46,6 +47,12 @@ std::uint8_t ByteAt(StringValue& text, std::uint64_t offset) {
   return offset < text.size() ? static_cast<std::uint8_t>(text.PieceAt(offset)[0]) : 0;
 }
 
+std::uint64_t WordAt(const char* bytes) {
+  std::uint64_t word = 0;
+  std::memcpy(&word, bytes, sizeof word);
+  return word;
+}
+
 Reply GetBit(Transaction& txn, Arguments args) {
   const std::uint64_t offset = ToBitOffset(args[2], 0);
   StringValue text(txn, args[1]);
@@ -82,13 +89,14 @@ IndexRange ToBitRange(std::int64_t first, std::int64_t last, bool in_bits, std::
   return {.begin = bytes.begin * 8, .end = bytes.end * 8};
 }
 
+// The first processors of x86-64 lack the instruction, so the compiler would not use it.
+#ifdef __x86_64__
+[[gnu::target_clones("popcnt", "default")]]
+#endif
 std::int64_t CountBits(std::string_view bytes) {
   std::int64_t count = 0;
-  for (; bytes.size() >= 8; bytes.remove_prefix(8)) {
-    std::uint64_t word = 0;
-    std::memcpy(&word, bytes.data(), sizeof word);
-    count += std::popcount(word);
-  }
+#pragma GCC unroll 8
+  for (; bytes.size() >= 8; bytes.remove_prefix(8)) count += std::popcount(WordAt(bytes.data()));
   for (char c : bytes) count += std::popcount(static_cast<std::uint8_t>(c));
   return count;
 }
@@ -138,7 +146,9 @@ std::optional<std::uint64_t> FindBit(StringValue& text, IndexRange range, bool b
   std::uint64_t found = at * 8 + static_cast<std::uint64_t>(std::countl_zero(first));
   for (++at; first == 0 && at * 8 < range.end;) {
     const std::string_view piece = text.PieceAt(at);
-    const std::size_t next = piece.find_first_not_of(other);
+    std::size_t next = 0;
+    while (next + 8 <= piece.size() && WordAt(&piece[next]) == (bit ? 0 : UINT64_MAX)) next += 8;
+    next = piece.find_first_not_of(other, next);
     if (next != std::string_view::npos) {
       const auto byte = static_cast<std::uint8_t>(piece[next] ^ other);
       found = (at + next) * 8 + static_cast<std::uint64_t>(std::countl_zero(byte));
@@ -175,7 +185,16 @@ Reply BitPos(Transaction& txn, Arguments args) {
 
 template <typename Operation>
 void Combine(std::string& result, std::string_view other) {
-  std::ranges::transform(result, other, result.begin(), Operation());
+  // The compiler makes vector instructions of a loop over a block that nothing else can alias.
+  std::array<char, 64> block;
+  char* const out = result.data();
+  std::size_t at = 0;
+  for (; at + block.size() <= other.size(); at += block.size()) {
+    std::memcpy(block.data(), out + at, block.size());
+    for (std::size_t i = 0; i < block.size(); ++i) block[i] = Operation()(block[i], other[at + i]);
+    std::memcpy(out + at, block.data(), block.size());
+  }
+  for (; at < other.size(); ++at) out[at] = Operation()(out[at], other[at]);
 }
 
 Reply BitOp(Transaction& txn, Arguments args) {
@@ -198,7 +217,7 @@ Reply BitOp(Transaction& txn, Arguments args) {
     txn.budget().StepOver(count * sources.size());
     std::string block = ReadPadded(sources[0], at, count);
     if (operation == nullptr) {
-      std::ranges::transform(block, block.begin(), std::bit_not<char>());
+      Combine<std::bit_xor<char>>(block, std::string(count, '\xff'));
       return block;
     }
     for (StringValue& source : std::span(sources).subspan(1)) {
