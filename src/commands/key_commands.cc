@@ -264,7 +264,10 @@ Reply Scan(Transaction& txn, Arguments args) {
 // Keys lie in the order of their slots, which are hashes: the keys of a few slots are a fair
 // sample.
 Reply RandomKey(Transaction& txn, Arguments /*args*/) {
-  constexpr std::uint64_t kSampleMin = 100;
+  // A small database is read whole. In a larger one, Redis samples about as many keys.
+  constexpr std::uint64_t kSmallKeys = 100;
+  const bool is_large = txn.rows().AtLevel(kFeatureLevelKeptReplies) && txn.KeyCount() > kSmallKeys;
+  const std::uint64_t sample_min = is_large ? 16 : kSmallKeys;
   constexpr std::uint64_t kSampleMax = 10'000;  // one hash tag can put every key into one slot
   const std::string first = RowPrefix(RowKind::kValue, txn.place());
   std::string start = first;
@@ -274,13 +277,13 @@ Reply RandomKey(Transaction& txn, Arguments /*args*/) {
   std::string picked;
   const auto visit = [&](std::string_view row_key, std::string_view bytes) {
     if (ReadHead(bytes).IsDue(txn.expiry_time())) return true;
-    if (seen == kSampleMax || (seen >= kSampleMin && !row_key.starts_with(slot))) return false;
+    if (seen == kSampleMax || (seen >= sample_min && !row_key.starts_with(slot))) return false;
     slot = row_key.substr(0, 4);
     if (txn.random().Below(++seen) == 0) picked = UserKeyOf(row_key);
     return true;
   };
   txn.ScanKeys(start, PrefixEnd(first), visit);
-  if (seen < kSampleMin) txn.ScanKeys(first, start, visit);
+  if (seen < sample_min) txn.ScanKeys(first, start, visit);
   if (seen == 0) return Reply::Null();
   return txn.CountedBulk(picked);
 }
