@@ -59,7 +59,8 @@ void NodeMemory::SetMaxMemory(std::uint64_t bytes) {
 }
 
 void NodeMemory::FollowLimit() {
-  const std::uint64_t limit = std::min(MemoryLimit(), max_memory_ == 0 ? UINT64_MAX : max_memory_);
+  const std::uint64_t limit =
+      std::min(SampleMemoryLimit(), max_memory_ == 0 ? UINT64_MAX : max_memory_);
   if (std::exchange(limit_, limit) == limit) return;
   const MemoryPlan plan = PlanMemory(config_, limit);
   account_->SetLimits(limit, plan.client_bytes);

@@ -33,6 +33,8 @@ extern "C" __attribute__((weak)) std::size_t __sanitizer_get_current_allocated_b
 namespace seshat {
 namespace {
 
+std::atomic<std::uint64_t> sampled_memory_limit{0};
+
 double Seconds(const timeval& time) {
   return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
 }
@@ -170,13 +172,14 @@ void ReturnUnusedMemory() {
 
 ProcessUsage ReadProcessUsage() {
   ProcessUsage usage;
-  usage.process_id = getpid();
   usage.allocator = mallctl == nullptr ? "libc" : "jemalloc";
-  usage.allocated_bytes = ReadAllocatedBytes();
+  const bool is_sampled = mallctl != nullptr && __sanitizer_get_current_allocated_bytes == nullptr;
+  usage.allocated_bytes = is_sampled ? ReadFigure("stats.allocated") : ReadAllocatedBytes();
   usage.active_bytes = mallctl == nullptr ? usage.allocated_bytes : ReadFigure("stats.active");
   usage.held_bytes = mallctl == nullptr ? usage.allocated_bytes : ReadFigure("stats.resident");
   const auto page_bytes = static_cast<std::uint64_t>(sysconf(_SC_PAGESIZE));
-  usage.memory_total_bytes = MemoryLimit();
+  usage.memory_total_bytes = sampled_memory_limit.load(std::memory_order_relaxed);
+  if (usage.memory_total_bytes == 0) usage.memory_total_bytes = SampleMemoryLimit();
   std::uint64_t virtual_pages = 0;
   std::uint64_t resident_pages = 0;
   std::ifstream statm("/proc/self/statm");
@@ -191,11 +194,21 @@ ProcessUsage ReadProcessUsage() {
     usage.children_user_seconds = Seconds(times.ru_utime);
     usage.children_system_seconds = Seconds(times.ru_stime);
   }
-  utsname name{};
-  if (uname(&name) == 0) {
-    usage.os = std::string(name.sysname) + " " + name.release + " " + name.machine;
-  }
   return usage;
+}
+
+const ProcessIdentity& IdentifyProcess() {
+  static const ProcessIdentity identity = [] {
+    utsname name{};
+    uname(&name);
+    return ProcessIdentity{getpid(),
+                           std::string(name.sysname) + " " + name.release + " " + name.machine};
+  }();
+  return identity;
+}
+
+std::uint64_t SampleMemoryLimit() {
+  return sampled_memory_limit = MemoryLimit();
 }
 
 std::uint64_t MemoryLimit(const std::filesystem::path& root) {

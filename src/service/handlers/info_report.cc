@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <iterator>
 #include <memory>
+#include <optional>
 #include <ranges>
 #include <set>
 #include <string>
@@ -70,7 +71,7 @@ struct BlockingKeys {
 // Threads: owned by its user, for one command.
 class InfoReport {
  public:
-  explicit InfoReport(const Session& session) : session_(session), usage_(ReadProcessUsage()) {}
+  explicit InfoReport(const Session& session) : session_(session) {}
 
   void Heading(std::string_view title) {
     fmt::format_to(std::back_inserter(text_), "{}# {}\r\n", text_.empty() ? "" : "\r\n", title);
@@ -90,9 +91,9 @@ class InfoReport {
     Field("seshat_members",
           fmt::to_string(fmt::join(
               cluster->members | std::views::transform(&ClusterMember::client_address), ",")));
-    Field("os", usage_.os);
+    Field("os", IdentifyProcess().os);
     Field("arch_bits", 64);
-    Field("process_id", usage_.process_id);
+    Field("process_id", IdentifyProcess().process_id);
     Field("run_id", node_.env.options.run_id);
     Field("tcp_port", self == nullptr ? 0 : SplitHostPort(self->client_address).port);
     Field("server_time_usec", node_.env.ports.clock->WallNow().value * 1000);
@@ -124,14 +125,14 @@ class InfoReport {
   }
 
   void Memory() {
-    Field("used_memory", usage_.allocated_bytes);
-    Field("used_memory_human", HumanBytes(usage_.allocated_bytes));
-    Field("used_memory_rss", usage_.resident_bytes);
-    Field("used_memory_rss_human", HumanBytes(usage_.resident_bytes));
-    Field("used_memory_peak", usage_.resident_bytes_max);
-    Field("used_memory_peak_human", HumanBytes(usage_.resident_bytes_max));
-    Field("total_system_memory", usage_.memory_total_bytes);
-    Field("total_system_memory_human", HumanBytes(usage_.memory_total_bytes));
+    Field("used_memory", usage().allocated_bytes);
+    Field("used_memory_human", HumanBytes(usage().allocated_bytes));
+    Field("used_memory_rss", usage().resident_bytes);
+    Field("used_memory_rss_human", HumanBytes(usage().resident_bytes));
+    Field("used_memory_peak", usage().resident_bytes_max);
+    Field("used_memory_peak_human", HumanBytes(usage().resident_bytes_max));
+    Field("total_system_memory", usage().memory_total_bytes);
+    Field("total_system_memory_human", HumanBytes(usage().memory_total_bytes));
     const std::uint64_t limit = node_.env.settings.memory_bytes_max.load(std::memory_order_relaxed);
     Field("maxmemory", limit);
     Field("maxmemory_human", HumanBytes(limit));
@@ -139,13 +140,13 @@ class InfoReport {
     const MemoryAccount::Statistics account = node_.env.ports.memory->GetStatistics();
     Field("mem_clients_normal", account.usage.total());
     Field("mem_clients_limit", account.bound_bytes);
-    Field("allocator_allocated", usage_.allocated_bytes);
+    Field("allocator_allocated", usage().allocated_bytes);
     // More than 1: the allocator holds memory that the program has given back.
-    const auto allocated = static_cast<double>(std::max<std::uint64_t>(usage_.allocated_bytes, 1));
+    const auto allocated = static_cast<double>(std::max<std::uint64_t>(usage().allocated_bytes, 1));
     Field("mem_fragmentation_ratio",
-          fmt::format("{:.2f}", static_cast<double>(usage_.resident_bytes) / allocated));
-    Field("mem_fragmentation_bytes", static_cast<std::int64_t>(usage_.resident_bytes) -
-                                         static_cast<std::int64_t>(usage_.allocated_bytes));
+          fmt::format("{:.2f}", static_cast<double>(usage().resident_bytes) / allocated));
+    Field("mem_fragmentation_bytes", static_cast<std::int64_t>(usage().resident_bytes) -
+                                         static_cast<std::int64_t>(usage().allocated_bytes));
     Field("number_of_cached_scripts", node_.scripts->script_count());
     std::uint64_t pending = 0;
     std::uint64_t collected = 0;
@@ -155,7 +156,7 @@ class InfoReport {
     }
     Field("lazyfree_pending_objects", pending);
     Field("lazyfreed_objects", collected);
-    Field("mem_allocator", usage_.allocator);
+    Field("mem_allocator", usage().allocator);
   }
 
   void Persistence() {
@@ -255,10 +256,10 @@ class InfoReport {
   }
 
   void Cpu() {
-    Field("used_cpu_sys", fmt::format("{:.6f}", usage_.system_seconds));
-    Field("used_cpu_user", fmt::format("{:.6f}", usage_.user_seconds));
-    Field("used_cpu_sys_children", fmt::format("{:.6f}", usage_.children_system_seconds));
-    Field("used_cpu_user_children", fmt::format("{:.6f}", usage_.children_user_seconds));
+    Field("used_cpu_sys", fmt::format("{:.6f}", usage().system_seconds));
+    Field("used_cpu_user", fmt::format("{:.6f}", usage().user_seconds));
+    Field("used_cpu_sys_children", fmt::format("{:.6f}", usage().children_system_seconds));
+    Field("used_cpu_user_children", fmt::format("{:.6f}", usage().children_user_seconds));
   }
 
   void CommandStats() {
@@ -343,6 +344,7 @@ class InfoReport {
   std::string Take() { return std::move(text_); }
 
  private:
+  const ProcessUsage& usage() { return usage_ ? *usage_ : usage_.emplace(ReadProcessUsage()); }
   template <typename T>
   void Field(std::string_view name, const T& value) {
     fmt::format_to(std::back_inserter(text_), "{}:{}\r\n", name, value);
@@ -350,7 +352,7 @@ class InfoReport {
 
   const Session& session_;
   const Subsystems& node_ = *session_.node;
-  const ProcessUsage usage_;
+  std::optional<ProcessUsage> usage_;
   std::string text_;
 };
 

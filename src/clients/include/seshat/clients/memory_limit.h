@@ -10,6 +10,8 @@ namespace seshat {
 // Bytes: the least of the machine's memory, the limits of the process's cgroup and its ancestors
 // (v1 and v2), RLIMIT_DATA and RLIMIT_AS. `root`: tests have a /proc and a /sys of their own.
 std::uint64_t MemoryLimit(const std::filesystem::path& root = "/");
+// MemoryLimit, which ReadProcessUsage reports from then on.
+std::uint64_t SampleMemoryLimit();
 
 // The CPUs in the affinity mask, or the cgroup's quota (v1 and v2) if that is less. Above 0.
 double CpuQuota(const std::filesystem::path& root = "/");

@@ -7,8 +7,15 @@
 
 namespace seshat {
 
-struct ProcessUsage {
+struct ProcessIdentity {
   std::int64_t process_id = 0;
+  std::string os = {};  // "Linux 6.1.0 x86_64"
+};
+
+// Threads: thread-safe.
+const ProcessIdentity& IdentifyProcess();
+
+struct ProcessUsage {
   std::string_view allocator;         // "jemalloc" or "libc"
   std::uint64_t allocated_bytes = 0;  // by the program, from the allocator
   std::uint64_t active_bytes = 0;     // in pages of the allocator that hold some of them
@@ -20,13 +27,13 @@ struct ProcessUsage {
   double system_seconds = 0;
   double children_user_seconds = 0;  // of processes that it started and that have ended
   double children_system_seconds = 0;
-  std::string os;  // "Linux 6.1.0 x86_64"
 };
 
-// Threads: thread-safe.
+// The figures that are costly to get are as of the last ReadAllocatedBytes and SampleMemoryLimit,
+// which a node calls on a timer. Threads: thread-safe.
 ProcessUsage ReadProcessUsage();
 
-// ProcessUsage::allocated_bytes alone. Threads: thread-safe.
+// ProcessUsage::allocated_bytes as of now. Threads: thread-safe.
 std::uint64_t ReadAllocatedBytes();
 
 // What the allocator counts, for people. Empty: it tells nothing.
