@@ -249,11 +249,9 @@ void DataStateMachine::WriteBatch(LogIndex index, Term term) {
   const std::shared_ptr<ChangedRows> changed = info_->changed_rows.Load();
   std::vector<std::string> changed_keys;
   if (changed != nullptr) changed_keys = changed->Select(batch, *info_->changes.applied());
-  // However soon the node starts again, nobody gets in with rights that were taken back.
-  batch.writes.is_durable = !keyspace_->events().users.empty() ||
-                            std::ranges::any_of(events_, [](const EntryEvents& entry) {
-                              return !entry.events->users.empty();
-                            });
+  const auto has_users = [](const EntryEvents& entry) { return !entry.events->users.empty(); };
+  batch.writes.is_durable = options_.syncs_users && (!keyspace_->events().users.empty() ||
+                                                     std::ranges::any_of(events_, has_users));
   store_.Write(options_.group, std::move(batch.writes));
   if (changed != nullptr) changed->Add(std::move(changed_keys));
   if (pins_for_move_ && applied().next_entry_commands == 0) PinView();

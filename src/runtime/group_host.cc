@@ -232,6 +232,7 @@ Result<HostedDataGroup> GroupHost::OpenDataGroup(GroupId group, const Replicated
   options.group = group;
   options.limits = limits;
   options.large_commands = &large_commands_;
+  options.syncs_users = config_.read_mode == ReadMode::kStale;
   options.key_count = &ports_.metrics->GetGauge(
       "storage_num_keys", "Keys, expired ones that are not yet removed included.",
       {{"node_id", std::to_string(config_.node_id.value())},

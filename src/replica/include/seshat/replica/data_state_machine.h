@@ -88,6 +88,9 @@ struct DataStateMachineOptions {
   // Held from when a command turns out to be large until its batch is written, so that the shards
   // of a node need the memory of one budget together. Null: the group is alone.
   Mutex* large_commands = nullptr;
+  // Set on a node that lets clients log in without a quorum, and so perhaps before the log is
+  // replayed. A change of users then writes out all rows.
+  bool syncs_users = false;
   // A batch is written once its rows and replies take this much memory.
   std::size_t batch_bytes_max = std::size_t{32} << 20;
 };
