@@ -2,6 +2,9 @@
 
 #include <fmt/format.h>
 
+#include <ranges>
+#include <set>
+#include <span>
 #include <utility>
 
 #include "import_failure.h"
@@ -10,12 +13,27 @@
 namespace seshat {
 namespace {
 
-constexpr std::size_t kQueuedWordsMax = 8192;
+constexpr std::size_t kQueuedWordsMax = 4096;
 constexpr std::size_t kQueuedBytesMax = std::size_t{1} << 20;
 
-bool IsShortString(const KeyPart& part) {
-  return part.commands.size() == 1 &&
-         (part.commands[0][0] == "SET" || part.commands[0][0] == "MSET");
+// One transaction. Unless it `replaces` keys, it fails if one of them exists.
+CommandList WholeKeys(std::span<const KeyPart> keys, CommandWords names, bool replaces) {
+  CommandList out;
+  out.Add({"MULTI"});
+  replaces ? out.Add({"SESHAT.ATOMIC"}) : out.Add({"SESHAT.ATOMIC", "NX"});
+  names.insert(names.begin(), replaces ? "DEL" : "EXISTS");
+  out.Add(names);
+  CommandWords strings = {"MSET"};
+  for (const KeyPart& key : keys) {
+    if (key.commands.size() == 1 && key.commands[0][0] == "MSET") {
+      strings.append_range(key.commands[0] | std::views::drop(1));
+    } else {
+      for (const CommandWords& words : key.commands) out.Add(words);
+    }
+  }
+  if (strings.size() > 1) out.Add(strings);
+  out.Add({"EXEC"});
+  return out;
 }
 
 [[noreturn]] void FailAsUnstaged(const KeyPart& part) {
@@ -25,8 +43,8 @@ bool IsShortString(const KeyPart& part) {
 
 }  // namespace
 
-KeyPublisher::KeyPublisher(ServerClient& target, ImportReport& report, bool replaces)
-    : target_(target), report_(report), replaces_(replaces) {}
+KeyPublisher::KeyPublisher(ImportTarget& target, ImportReport& report, bool replaces)
+    : target_(target), client_(target.client()), report_(report), replaces_(replaces) {}
 
 void KeyPublisher::Stage(const KeyPart& part) {
   if (staged_parts_ == 0 && !keeps_key_) {
@@ -43,24 +61,19 @@ void KeyPublisher::Stage(const KeyPart& part) {
   ++staged_parts_;
 }
 
-void KeyPublisher::Publish(const KeyPart& last) {
+void KeyPublisher::Publish(KeyPart last) {
   if (keeps_key_ || staged_parts_ > 0) {
     keeps_key_ ? Count(last.database, last.name, /*existed=*/true) : PublishStaged(last);
     return EndKey();
   }
-  if (last.database != queued_database_) Flush();
-  queued_database_ = last.database;
-  if (IsShortString(last)) {
-    CommandWords set = last.commands[0];
-    set[0] = "SET";
-    if (!replaces_) set.emplace_back("NX");
-    queued_.Add(set);
-  } else {
-    AddTransaction(last, /*is_last=*/true, queued_);
+  if (!queued_.empty() && last.database != queued_.front().database) Flush();
+  for (const CommandWords& words : last.commands) {
+    queued_words_ += words.size();
+    for (const std::string& word : words) queued_bytes_ += word.size();
   }
-  queued_keys_.push_back({last.name, queued_.size() - 1});
+  queued_.push_back(std::move(last));
   EndKey();
-  if (queued_.word_count() >= kQueuedWordsMax || queued_.bytes().size() >= kQueuedBytesMax) Flush();
+  if (queued_words_ >= kQueuedWordsMax || queued_bytes_ >= kQueuedBytesMax) Flush();
 }
 
 void KeyPublisher::PublishStaged(const KeyPart& last) {
@@ -68,7 +81,7 @@ void KeyPublisher::PublishStaged(const KeyPart& last) {
   AddTransaction(last, /*is_last=*/true, commands);
   const Reply reply = Send(last.database, commands).back();
   if (!reply.IsError()) return Count(last.database, last.name, ItemOf(reply, 0).integer > 0);
-  if (target_.Call(last.database, {"DEL", StagingName(last, staged_parts_ - 1)}).integer > 0) {
+  if (client_.Call(last.database, {"DEL", StagingName(last, staged_parts_ - 1)}).integer > 0) {
     ++totals_.expired;
   } else if (was_resent_ && Exists(last.database, last.name)) {
     Count(last.database, last.name, /*existed=*/true);
@@ -78,21 +91,21 @@ void KeyPublisher::PublishStaged(const KeyPart& last) {
 }
 
 void KeyPublisher::Discard(const KeyPart& last) {
-  if (staged_parts_ > 0) target_.Call(last.database, {"DEL", StagingName(last, staged_parts_ - 1)});
+  if (staged_parts_ > 0) client_.Call(last.database, {"DEL", StagingName(last, staged_parts_ - 1)});
   EndKey();
 }
 
 void KeyPublisher::Flush() {
-  if (queued_.empty()) return;
-  const std::vector<Reply> replies = Send(queued_database_, std::exchange(queued_, {}));
-  for (const QueuedKey& key : std::exchange(queued_keys_, {})) {
-    const Reply& reply = replies[key.reply];
-    if (reply.IsError()) {
-      ++totals_.expired;  // nothing else removes a key within its transaction
-    } else {
-      Count(queued_database_, key.name, reply.IsNull() || ItemOf(reply, 0).integer > 0);
-    }
+  while (!queued_.empty()) {
+    const std::uint64_t database = queued_.front().database;
+    CommandWords names(std::from_range, queued_ | std::views::transform(&KeyPart::name));
+    if (!Send(database, WholeKeys(queued_, names, replaces_)).back().IsError()) break;
+    const std::set<std::string> existing(std::from_range, target_.Existing(database, names));
+    for (const std::string& name : existing) Count(database, name, /*existed=*/true);
+    std::erase_if(queued_, [&](const KeyPart& key) { return existing.contains(key.name); });
   }
+  totals_.written += std::exchange(queued_, {}).size();
+  queued_words_ = queued_bytes_ = 0;
 }
 
 std::string KeyPublisher::StagingName(const KeyPart& part, std::uint64_t step) const {
@@ -108,7 +121,7 @@ void KeyPublisher::AddTransaction(const KeyPart& part, bool is_last, CommandList
   if (staged_parts_ > 0) {
     out.Add({"RENAME", StagingName(part, staged_parts_ - 1), staging});
     out.Add({"PERSIST", staging});
-  } else if (!is_last) {
+  } else {
     out.Add({"DEL", staging});
   }
   for (CommandWords words : part.commands) {
@@ -127,12 +140,14 @@ void KeyPublisher::AddTransaction(const KeyPart& part, bool is_last, CommandList
 std::vector<Reply> KeyPublisher::Send(std::uint64_t database, const CommandList& commands) {
   std::vector<Reply> replies;
   int attempts = 0;
-  target_.Retry([&](ServerLink& link) {
+  client_.Retry([&](ServerLink& link) {
     link.Call({"SELECT", std::to_string(database)});
     was_resent_ = ++attempts > 1;
     replies = link.Ask(commands);
     for (std::size_t i = 0; i < replies.size(); ++i) {
-      if (!replies[i].text.contains("ERR no such key")) link.Check(replies[i], commands, i);
+      const std::string& text = replies[i].text;
+      if (text.contains("ERR no such key") || text.contains("failed: BUSYKEY")) continue;
+      link.Check(replies[i], commands, i);
     }
   });
   if (was_resent_ && !replaces_) {
@@ -142,7 +157,7 @@ std::vector<Reply> KeyPublisher::Send(std::uint64_t database, const CommandList&
 }
 
 bool KeyPublisher::Exists(std::uint64_t database, const std::string& name) {
-  return target_.Call(database, {"EXISTS", name}).integer > 0;
+  return client_.Call(database, {"EXISTS", name}).integer > 0;
 }
 
 void KeyPublisher::Count(std::uint64_t database, const std::string& name, bool existed) {

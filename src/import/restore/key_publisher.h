@@ -1,5 +1,6 @@
 // KeyPublisher: writes keys into a target that clients are using. Each key appears whole or not at
-// all. It needs no checkpoint, because each of its transactions can be repeated.
+// all. Small keys share a transaction, and a large one is built under a temporary name. It needs no
+// checkpoint, because each of its transactions can be repeated.
 // Source: docs/design.md#restore.
 #pragma once
 
@@ -10,7 +11,7 @@
 
 #include "command_list.h"
 #include "import_report.h"
-#include "server_client.h"
+#include "import_target.h"
 
 namespace seshat {
 
@@ -31,11 +32,11 @@ struct PublishedKeys {
 // Threads: owned by its user. Lifetime: its arguments outlive it.
 class KeyPublisher {
  public:
-  KeyPublisher(ServerClient& target, ImportReport& report, bool replaces);
+  KeyPublisher(ImportTarget& target, ImportReport& report, bool replaces);
 
   // A key is any number of calls to Stage, and then one to Publish or Discard.
   void Stage(const KeyPart& part);
-  void Publish(const KeyPart& last);
+  void Publish(KeyPart last);
   void Discard(const KeyPart& last);
   // Sends the keys that Publish has queued.
   void Flush();
@@ -43,21 +44,17 @@ class KeyPublisher {
   const PublishedKeys& totals() const { return totals_; }
 
  private:
-  struct QueuedKey {
-    std::string name;
-    std::size_t reply = 0;  // the index of its SET or EXEC
-  };
-
   std::string StagingName(const KeyPart& part, std::uint64_t step) const;
   void AddTransaction(const KeyPart& part, bool is_last, CommandList& out) const;
-  // Leaves only the error of a transaction whose temporary key is missing.
+  // Leaves only the error of a transaction whose temporary key is missing, or whose key exists.
   std::vector<Reply> Send(std::uint64_t database, const CommandList& commands);
   void PublishStaged(const KeyPart& last);
   bool Exists(std::uint64_t database, const std::string& name);
   void Count(std::uint64_t database, const std::string& name, bool existed);
   void EndKey();
 
-  ServerClient& target_;
+  ImportTarget& target_;
+  ServerClient& client_;
   ImportReport& report_;
   const bool replaces_;
   PublishedKeys totals_;
@@ -67,9 +64,9 @@ class KeyPublisher {
   std::uint64_t staged_parts_ = 0;
   bool keeps_key_ = false;
 
-  std::uint64_t queued_database_ = 0;
-  CommandList queued_;
-  std::vector<QueuedKey> queued_keys_;
+  std::vector<KeyPart> queued_;  // whole keys of one database
+  std::size_t queued_words_ = 0;
+  std::size_t queued_bytes_ = 0;
 };
 
 }  // namespace seshat

@@ -77,10 +77,11 @@ PublishedKeys CheckKeys(ImportRun& run, SourceFiles& files, bool lists_existing)
 }
 
 PublishedKeys PublishKeys(ImportRun& run, SourceFiles& files) {
-  KeyPublisher publisher(run.target.client(), run.report, run.options.replaces);
+  KeyPublisher publisher(run.target, run.report, run.options.replaces);
   KeyPart part;
   bool is_last = false;
   std::uint64_t expired = 0;
+  auto percent = files.percent_read();
   BatchBuilder out([&](const ImportBatch& batch) {
     expired += batch.expired_count;
     for (const auto& [database, names] : batch.new_keys) part = {database, names.front()};
@@ -88,7 +89,9 @@ PublishedKeys PublishKeys(ImportRun& run, SourceFiles& files) {
     for (CommandWords words; ReadAofCommand(input, words).value();) {
       if (words[0] != "SELECT") part.commands.push_back(std::exchange(words, {}));
     }
-    run.report.Progress(fmt::format("restoring: {}%", files.percent_read()));
+    if (std::exchange(percent, files.percent_read()) != files.percent_read() || !is_last) {
+      run.report.Progress(fmt::format("restoring: {}%", percent));
+    }
     if (is_last) return;
     publisher.Stage(part);
     part.commands.clear();
@@ -98,7 +101,7 @@ PublishedKeys PublishKeys(ImportRun& run, SourceFiles& files) {
     is_last = true;
     out.Flush();
     is_last = false;
-    is_written ? publisher.Publish(part) : publisher.Discard(part);
+    is_written ? publisher.Publish(std::move(part)) : publisher.Discard(part);
     part = {};
   };
   ReadKeysOf(run, files, rules, out);
