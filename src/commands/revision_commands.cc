@@ -47,18 +47,25 @@ Reply CompareAndSet(Transaction& txn, Arguments args) {
 // --- SESHAT.RANGE.
 
 constexpr std::size_t kRangeLimitMax = 10'000;
+constexpr std::size_t kRangeNamesMax = 250'000;
 
 struct KeyRangeOptions {
   std::string_view after;
   std::size_t limit = 0;  // 0: all
+  bool wants_values = true;
 };
 
-KeyRangeOptions ToKeyRangeOptions(Arguments args) {
+KeyRangeOptions ToKeyRangeOptions(Transaction& txn, Arguments args) {
   constexpr std::string_view kBadLimit = "ERR LIMIT should be between 1 and 10000";
+  constexpr std::string_view kBadNames = "ERR NAMES should be between 1 and 250000";
   KeyRangeOptions options;
   for (OptionCursor cursor(args, 2); !cursor.empty();) {
     if (cursor.Take("after", 1)) {
       options.after = cursor.Next();
+    } else if (txn.rows().AtLevel(kFeatureLevelKeptReplies) && cursor.Take("names", 1)) {
+      options.wants_values = false;
+      options.limit = static_cast<std::size_t>(ToIntegerFrom(1, cursor.Next(), kBadNames));
+      if (options.limit > kRangeNamesMax) ThrowError(kBadNames);
     } else {
       cursor.Expect("limit", 1);
       options.limit = static_cast<std::size_t>(ToIntegerFrom(1, cursor.Next(), kBadLimit));
@@ -76,15 +83,18 @@ std::string RowsOfPrefix(int database, std::string_view prefix) {
 }
 
 Reply Range(Transaction& txn, Arguments args) {
-  const KeyRangeOptions options = ToKeyRangeOptions(args);
+  const KeyRangeOptions options = ToKeyRangeOptions(txn, args);
   const std::string_view prefix = args[1];
   const std::string rows = RowsOfPrefix(txn.place(), prefix);
   std::vector<std::string> keys;
+  std::size_t key_bytes = 0;
   // Keys lie in the order of their hashes: the first by name are known at the end.
   const auto keep_first = [&] {
     if (options.limit == 0 || keys.size() <= options.limit) return;
     std::ranges::nth_element(keys, keys.begin() + static_cast<std::ptrdiff_t>(options.limit));
     keys.resize(options.limit);
+    key_bytes = 0;
+    for (const std::string& key : keys) key_bytes += key.size();
   };
   txn.ScanKeys(rows, PrefixEnd(rows), [&](std::string_view row_key, std::string_view bytes) {
     const std::string_view key = UserKeyOf(row_key);
@@ -95,13 +105,20 @@ Reply Range(Transaction& txn, Arguments args) {
     }
     if (options.limit == 0) txn.CountReply(key.size());
     keys.emplace_back(key);
-    if (keys.size() >= 2 * kRangeLimitMax) keep_first();
+    key_bytes += key.size();
+    if (txn.rows().AtLevel(kFeatureLevelKeptReplies)) txn.budget().Require(key_bytes);
+    if (keys.size() >= 2 * std::max(options.limit, kRangeLimitMax)) keep_first();
     return true;
   });
   keep_first();
   std::ranges::sort(keys);
   std::vector<Reply> entries;
   for (std::string& key : keys) {
+    if (!options.wants_values) {
+      txn.CountReply(key.size());
+      entries.push_back(Reply::Bulk(std::move(key)));
+      continue;
+    }
     Row* const row = txn.Find(key, ValueType::kString);
     const Revision revision = ReadHead(row->bytes).revision;
     Reply value = ToReply(StringValue(txn, key, row));

@@ -105,8 +105,9 @@ class ReadParts {
         (picked_.IsNull() || random_.Below(keys_) < keys)) {
       picked_ = reply;
     }
+    const std::ptrdiff_t earlier = std::ssize(listed_.items);
     std::ranges::move(reply.items, std::back_inserter(listed_.items));
-    if (merge_ == Merge::kSortByKey) KeepFirstByName();
+    if (merge_ == Merge::kSortByKey) KeepFirstByName(earlier);
     const std::size_t bytes_max = calls_.env().options.reply_bytes_max;
     if (TextBytesOf(listed_) <= bytes_max) return Reply::Ok();
     listed_.items.clear();
@@ -115,14 +116,15 @@ class ReadParts {
         bytes_max));
   }
 
-  void KeepFirstByName() {
+  // The first `earlier` entries are sorted, and so are the others.
+  void KeepFirstByName(std::ptrdiff_t earlier) {
     std::vector<Reply>& entries = listed_.items;
-    std::erase_if(entries, [](const Reply& entry) { return entry.items.empty(); });
-    std::ranges::sort(entries, {},
-                      [](const Reply& entry) { return std::string_view(entry.items[0].text); });
+    std::ranges::inplace_merge(entries, entries.begin() + earlier, {}, [](const Reply& entry) {
+      return std::string_view(entry.items.empty() ? entry.text : entry.items[0].text);
+    });
     std::size_t limit = entries.size();
     for (std::size_t i = 2; i + 1 < arguments_.size(); i += 2) {
-      if (!EqualsIgnoringCase(arguments_[i], "limit")) continue;
+      if (EqualsIgnoringCase(arguments_[i], "after")) continue;
       limit = static_cast<std::size_t>(ParseInteger(arguments_[i + 1]).value_or(0));
     }
     entries.resize(std::min(limit, entries.size()));
@@ -254,7 +256,7 @@ Future<Reply> Scatter(ShardCalls calls, const CommandSpec& spec, const DataComma
   const bool may_pin = slots.IsAll() && !calls.env().options.reads_are_stale &&
                        calls.table()->state().feature_level >= kFeatureLevelKeptReplies;
   ReadParts parts(calls, spec, arguments.view(), std::move(slots));
-  if (merge != Merge::kSortByKey) {
+  if (merge != Merge::kSortByKey || may_pin) {
     if (!may_pin || merge == Merge::kPickOne) {
       Reply whole = co_await parts.Read(database);
       // A key that RANDOMKEY has found existed at that instant, but it may miss one that moves.

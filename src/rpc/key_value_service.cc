@@ -4,11 +4,14 @@
 #include <absl/strings/strip.h>
 #include <grpc/grpc.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <functional>
 #include <iterator>
 #include <memory>
 #include <optional>
+#include <ranges>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -28,6 +31,7 @@ using Command = CommandClient::Command;
 
 // A response of a stream is sent once it has so many bytes.
 constexpr std::size_t kChunkBytes = 256 << 10;
+constexpr std::uint64_t kPageEntriesMax = 10'000;  // as LIMIT of SESHAT.RANGE
 
 // AUTH and SELECT, where the caller asks for them.
 std::vector<Command> Prelude(const grpc::CallbackServerContext& context, std::uint32_t database) {
@@ -68,16 +72,29 @@ class UnaryCall final : public grpc::ServerUnaryReactor {
   const std::shared_ptr<CommandClient> client_;
 };
 
-// Sends the entries of a range, as fast as the caller reads them.
-class RangeWriter final : public grpc::ServerWriteReactor<v1::RangeResponse> {
+// Reads one page of a range, and sends its entries as fast as the caller reads them.
+class RangeCall final : public grpc::ServerWriteReactor<v1::RangeResponse> {
  public:
-  explicit RangeWriter(std::shared_ptr<CommandClient> client) : client_(std::move(client)) {}
+  RangeCall(std::shared_ptr<CommandClient> client, grpc::CallbackServerContext& context,
+            const v1::RangeRequest& request, RangeListings& listings)
+      : client_(std::move(client)), context_(context), request_(request), listings_(listings) {}
 
-  // `reply`: of SESHAT.RANGE.
-  void Begin(Reply reply) {
-    entries_ = std::move(reply.items);
-    WriteNext();
+  // Pre: the client is logged in, and has selected the database.
+  void Begin() {
+    if (request_.page_token().empty()) return ReadRange(request_.after());
+    std::optional<PageToken> token = PageToken::Decode(request_.page_token());
+    if (!token) return Fail(Reply::Error("ERR page_token is not the next_page_token of a page"));
+    if (request_.limit() == 0 || request_.limit() > kPageEntriesMax || !request_.after().empty()) {
+      return Fail(Reply::Error("ERR page_token needs a limit from 1 to 10000, and no `after`"));
+    }
+    const std::shared_ptr<const RangeListing> listing = listings_.Find(token->listing);
+    if (listing != nullptr && listing->IsOf(request_.database(), request_.prefix())) {
+      return ReadValues(listing, *std::move(token));
+    }
+    listings_.HasRoom() ? ListNames(std::move(token->after)) : ReadRange(token->after);
   }
+  void Fail(const Reply& error) { Finish(ToStatus(error, context_)); }
+
   void OnWriteDone(bool is_sent) override {
     if (!is_sent) return Finish(grpc::Status::CANCELLED);
     client_->NoteProgress();
@@ -86,20 +103,73 @@ class RangeWriter final : public grpc::ServerWriteReactor<v1::RangeResponse> {
   void OnDone() override { delete this; }
 
  private:
+  void ReadRange(const std::string& after) {
+    Command command{"SESHAT.RANGE", request_.prefix(), "AFTER", after};
+    if (request_.limit() > 0) {
+      command.insert(command.end(), {"LIMIT", std::to_string(request_.limit())});
+    }
+    client_->Ask({std::move(command)}, [this](std::vector<Reply> replies) {
+      if (replies[0].IsError()) return Fail(replies[0]);
+      entries_ = std::move(replies[0].items);
+      if (!entries_.empty() && entries_.size() == request_.limit()) {
+        next_page_token_ = PageToken{.after = entries_.back().items[0].text}.Encode();
+      }
+      WriteNext();
+    });
+  }
+
+  void ListNames(std::string after) {
+    Command command{"SESHAT.RANGE", request_.prefix(), "AFTER",
+                    after,          "NAMES",           std::to_string(RangeListing::kNamesMax)};
+    client_->Ask({std::move(command)}, [this, after](const std::vector<Reply>& replies) {
+      // The names may exceed a limit on memory, or the cluster may be below feature level 5.
+      if (replies[0].error_code() == "ERR") return ReadRange(after);
+      if (replies[0].IsError()) return Fail(replies[0]);
+      const auto listing = std::make_shared<const RangeListing>(
+          request_.database(), request_.prefix(), replies[0].items);
+      ReadValues(listing, {listings_.Add(listing), after});
+    });
+  }
+
+  void ReadValues(const std::shared_ptr<const RangeListing>& listing, PageToken token) {
+    const std::span<const std::string_view> names = listing->Page(token.after, request_.limit());
+    if (!names.empty()) token.after = names.back();
+    if (!listing->EndsWith(token.after)) next_page_token_ = token.Encode();
+    if (listing->Page(token.after, 1).empty()) listings_.Remove(token.listing);
+    if (names.empty()) return WriteNext();
+    std::vector<Command> reads;
+    for (const std::string_view name : names) reads.push_back({"SESHAT.GETV", std::string(name)});
+    client_->Ask(std::move(reads), [this, listing, names](std::vector<Reply> values) {
+      for (auto [name, value] : std::views::zip(names, values)) {
+        if (value.IsNull() || value.error_code() == "WRONGTYPE") continue;
+        if (value.IsError()) return Fail(value);
+        value.items.insert(value.items.begin(), Reply::Bulk(std::string(name)));
+        entries_.push_back(std::move(value));
+      }
+      WriteNext();
+    });
+  }
+
   void WriteNext() {
-    if (next_ == entries_.size()) return Finish(grpc::Status::OK);
+    if (next_ == entries_.size() && next_page_token_.empty()) return Finish(grpc::Status::OK);
     response_.Clear();
     for (std::size_t bytes = 0; next_ < entries_.size() && bytes < kChunkBytes; ++next_) {
       std::vector<Reply>& entry = entries_[next_].items;
       bytes += entry[0].text.size() + entry[1].text.size();
       FillEntry(std::move(entry[0].text), entry[1], entry[2], *response_.add_entries());
     }
+    if (next_ == entries_.size())
+      response_.set_next_page_token(std::exchange(next_page_token_, {}));
     StartWrite(&response_);
   }
 
   const std::shared_ptr<CommandClient> client_;
-  std::vector<Reply> entries_;
+  grpc::CallbackServerContext& context_;
+  const v1::RangeRequest& request_;
+  RangeListings& listings_;
+  std::vector<Reply> entries_;  // as SESHAT.RANGE gives them
   std::size_t next_ = 0;
+  std::string next_page_token_;
   v1::RangeResponse response_;
 };
 
@@ -181,8 +251,8 @@ void Fill(const v1::TransactRequest& request, Reply reply, v1::TransactResponse&
 
 class KeyValueService final : public v1::KeyValue::CallbackService {
  public:
-  KeyValueService(RequestHandlerFactory& node, Executor& executor)
-      : node_(node), executor_(executor) {}
+  KeyValueService(RequestHandlerFactory& node, Executor& executor, RangeListings& listings)
+      : node_(node), executor_(executor), listings_(listings) {}
 
   grpc::ServerUnaryReactor* Get(grpc::CallbackServerContext* context, const v1::GetRequest* request,
                                 v1::GetResponse* response) override {
@@ -212,18 +282,11 @@ class KeyValueService final : public v1::KeyValue::CallbackService {
 
   grpc::ServerWriteReactor<v1::RangeResponse>* Range(grpc::CallbackServerContext* context,
                                                      const v1::RangeRequest* request) override {
-    Command command{"SESHAT.RANGE", request->prefix()};
-    if (!request->after().empty()) command.insert(command.end(), {"AFTER", request->after()});
-    if (request->limit() > 0) {
-      command.insert(command.end(), {"LIMIT", std::to_string(request->limit())});
-    }
     const std::shared_ptr<CommandClient> client = Connect(*context);
-    auto* const writer = new RangeWriter(client);
-    Run(*client, *context, request->database(), std::move(command), [context, writer](Reply reply) {
-      if (reply.IsError()) return writer->Finish(ToStatus(reply, *context));
-      writer->Begin(std::move(reply));
-    });
-    return writer;
+    auto* const call = new RangeCall(client, *context, *request, listings_);
+    Enter(*client, *context, request->database(),
+          [call](const Reply* error) { error != nullptr ? call->Fail(*error) : call->Begin(); });
+    return call;
   }
 
   grpc::ServerUnaryReactor* CompareAndSet(grpc::CallbackServerContext* context,
@@ -257,50 +320,49 @@ class KeyValueService final : public v1::KeyValue::CallbackService {
     return client;
   }
 
-  // Runs `command` as the caller's user in the caller's database. `done` gets its reply, or the
-  // first error.
-  static void Run(CommandClient& client, grpc::CallbackServerContext& context,
-                  std::uint32_t database, Command command, std::function<void(Reply)> done) {
-    // Not pipelined: after a failed AUTH or SELECT it would run as `default`, or in database 0.
-    auto run = [&client, command = std::move(command),
-                done = std::move(done)](std::vector<Reply> prelude_replies) mutable {
-      for (Reply& reply : prelude_replies) {
-        if (reply.IsError()) return done(std::move(reply));
-      }
-      std::vector<Command> commands;
-      commands.push_back(std::move(command));
-      client.Ask(std::move(commands), [done = std::move(done)](std::vector<Reply> replies) {
-        done(std::move(replies.front()));
-      });
-    };
+  // Logs in as the caller's user, and selects the caller's database. `done` gets the first error,
+  // or null. No command may be sent before: it would run as `default`, or in database 0.
+  static void Enter(CommandClient& client, grpc::CallbackServerContext& context,
+                    std::uint32_t database, std::function<void(const Reply*)> done) {
     std::vector<Command> prelude = Prelude(context, database);
-    if (prelude.empty()) return run({});
-    client.Ask(std::move(prelude), std::move(run));
+    if (prelude.empty()) return done(nullptr);
+    client.Ask(std::move(prelude), [done = std::move(done)](const std::vector<Reply>& replies) {
+      const auto error = std::ranges::find_if(replies, &Reply::IsError);
+      done(error == replies.end() ? nullptr : &*error);
+    });
   }
 
-  // The same for calls with one response, which `fill` makes of the reply.
+  // Runs `command` for a call with one response, which `fill` makes of the reply.
   grpc::ServerUnaryReactor* Answer(grpc::CallbackServerContext* context, std::uint32_t database,
                                    Command command, std::function<void(Reply)> fill) {
     const std::shared_ptr<CommandClient> client = Connect(*context);
     auto* const reactor = new UnaryCall(client);
-    Run(*client, *context, database, std::move(command),
-        [context, reactor, fill = std::move(fill)](Reply reply) {
-          if (reply.IsError()) return reactor->Finish(ToStatus(reply, *context));
-          fill(std::move(reply));
-          reactor->Finish(grpc::Status::OK);
-        });
+    auto finish = [context, reactor, fill = std::move(fill)](std::vector<Reply> replies) {
+      if (replies[0].IsError()) return reactor->Finish(ToStatus(replies[0], *context));
+      fill(std::move(replies[0]));
+      reactor->Finish(grpc::Status::OK);
+    };
+    std::vector<Command> commands;
+    commands.push_back(std::move(command));
+    Enter(*client, *context, database,
+          [&client = *client, commands = std::move(commands),
+           finish = std::move(finish)](const Reply* error) mutable {
+            error != nullptr ? finish({*error})
+                             : client.Ask(std::move(commands), std::move(finish));
+          });
     return reactor;
   }
 
   RequestHandlerFactory& node_;
   Executor& executor_;
+  RangeListings& listings_;
 };
 
 }  // namespace
 
-std::unique_ptr<grpc::Service> MakeKeyValueService(RequestHandlerFactory& node,
-                                                   Executor& executor) {
-  return std::make_unique<KeyValueService>(node, executor);
+std::unique_ptr<grpc::Service> MakeKeyValueService(RequestHandlerFactory& node, Executor& executor,
+                                                   RangeListings& listings) {
+  return std::make_unique<KeyValueService>(node, executor, listings);
 }
 
 }  // namespace seshat

@@ -5,12 +5,14 @@
 
 #include <memory>
 
+#include "range_listings.h"
 #include "seshat/ports/executor.h"
 #include "seshat/resp/connection.h"
 
 namespace seshat {
 
-// Threads: thread-safe. Lifetime: both arguments outlive it.
-std::unique_ptr<grpc::Service> MakeKeyValueService(RequestHandlerFactory& node, Executor& executor);
+// Threads: thread-safe. Lifetime: its arguments outlive it.
+std::unique_ptr<grpc::Service> MakeKeyValueService(RequestHandlerFactory& node, Executor& executor,
+                                                   RangeListings& listings);
 
 }  // namespace seshat

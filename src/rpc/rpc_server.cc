@@ -1,6 +1,7 @@
 #include "seshat/rpc/rpc_server.h"
 #include "seshat/base/host_port.h"
 
+#include <absl/synchronization/mutex.h>
 #include <fmt/format.h>
 #include <grpc/support/log.h>
 #include <grpcpp/ext/proto_server_reflection_plugin.h>
@@ -12,6 +13,7 @@
 #include <chrono>
 #include <future>
 #include <optional>
+#include <random>
 #include <utility>
 #include <vector>
 
@@ -67,7 +69,7 @@ class RpcServer::Impl {
       : options_(std::move(options)), ports_(ports) {}
 
   Status Listen();
-  // Publishes the readiness, and releases the snapshots of readers that have not come back.
+  // Publishes the readiness, and releases what is kept for readers that have not come back.
   void Refresh();
   void Stop(Duration drain_max);
   std::uint16_t port() const { return port_; }
@@ -75,8 +77,9 @@ class RpcServer::Impl {
  private:
   const RpcServerOptions options_;
   const RpcServerPorts ports_;
+  RangeListings listings_{std::uint64_t{std::random_device()()} << 32};
   const std::unique_ptr<grpc::Service> key_values_ =
-      MakeKeyValueService(ports_.node, ports_.executor);
+      MakeKeyValueService(ports_.node, ports_.executor, listings_);
   std::atomic<std::uint16_t> port_{0};
   const OperatorPorts for_operators_{ports_.health,
                                      ports_.control,
@@ -98,6 +101,8 @@ class RpcServer::Impl {
 };
 
 Status RpcServer::Impl::Listen() {
+  // Debian builds Abseil with its debugging aid, which updates a global graph for each lock.
+  absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
   grpc::EnableDefaultHealthCheckService(true);
   grpc::reflection::InitProtoReflectionServerBuilderPlugin();
   grpc::ServerBuilder builder;
@@ -145,6 +150,7 @@ Status RpcServer::Impl::Listen() {
 void RpcServer::Impl::Refresh() {
   server_->GetHealthCheckService()->SetServingStatus(ports_.health.GetReadiness().IsGood());
   snapshots_.ForgetReaders();
+  listings_.Tick();
 }
 
 void RpcServer::Impl::Stop(Duration drain_max) {

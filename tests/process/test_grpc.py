@@ -1,6 +1,7 @@
 """gRPC on the internal port: real clients, health, reflection, and what is no request at all."""
 
 import importlib.util
+import itertools
 import os
 import pathlib
 import random
@@ -44,6 +45,42 @@ def raw_call(node, method, request, seconds=10 * PATIENCE):
     """The bytes of the response."""
     with channel_to(node) as channel:
         return channel.unary_unary(method)(request, timeout=seconds)
+
+
+def read_page(node, example, **request):
+    responses = list(example.Nodes([node.internal_address]).call(
+        "Range", sys.modules[example.GetRequest.__module__].RangeRequest(prefix=b"p:", **request)))
+    return ({entry.key: entry.value for each in responses for entry in each.entries},
+            responses[-1].next_page_token if responses else b"")
+
+
+@pytest.mark.parametrize("shards", [1, 4])
+def test_a_walk_with_tokens_has_every_lasting_key_in_order(tmp_path, example, shards):
+    names = [b"p:%04d" % i for i in range(1000)]
+    with Cluster(tmp_path, shards=shards) as cluster:
+        client = cluster.nodes[0].client()
+        client.mset({**dict.fromkeys(names, "old"), "other": "old"})
+        found, token = read_page(cluster.nodes[0], example, limit=30)
+        for page in itertools.count():
+            if page == 2:
+                client.delete(*names[300:400])
+                client.rpush(names[350], "no string")
+                client.set(names[999], "new")
+            # A node that has not made the token must take it too.
+            node = cluster.nodes[page // 20 % 3]
+            entries, token = read_page(node, example, limit=30, page_token=token)
+            assert not entries.keys() & found.keys() and len(entries) <= 30
+            found |= entries
+            if not token:
+                break
+        calls = client.info("commandstats")["cmdstat_seshat.range"]["calls"]
+
+        assert list(found) == names[:300] + names[400:]
+        assert found[names[999]] == b"new"
+        assert calls == 2, "the first page, and one listing"
+        for request in {"limit": 1, "page_token": b"x"}, {"page_token": b"\1" + bytes(8)}:
+            with pytest.raises(grpc.RpcError, match="page_token"):
+                read_page(cluster.nodes[0], example, **request)
 
 
 def test_the_example_clients_read_a_value_above_the_default_limit_of_grpc(tmp_path, example):
