@@ -180,7 +180,7 @@ bool CommandRows::Rehearse(const Rehearsal& rehearsal, ReadTier tier) const {
   // Values in foreign slots may be incomplete.
   if (WhyNotRun(command, rows) == TurnedAway::kElsewhere) return true;
   try {
-    rows.SetBudget(CommandBudget(kRehearsalBytesMax));
+    rows.SetBudget(CommandBudget(kRehearsalBytesMax, kRehearsalBytesMax / 2));
     for (const std::string_view argument : command.arguments) rows.budget().Hold(argument.size());
     RunDataCommand(command, rows, {.entry_time = replica.applied.clock});
     return true;

@@ -29,7 +29,8 @@ Reply RunWithinBudget(Keyspace& rows, std::uint64_t bytes_max, const ApplyOption
     }
     Keyspace& rows;
   };
-  rows.SetBudget(CommandBudget(bytes_max, options.on_large_command));
+  rows.SetBudget(
+      CommandBudget::AtLevel(rows.applied().feature_level, bytes_max, options.on_large_command));
   rows.SetSavepoint();
   const Scope scope{rows};
   try {

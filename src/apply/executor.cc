@@ -359,12 +359,15 @@ Reply RunExpiry(std::span<const ExpiringKey> keys, Keyspace& rows, const ApplyOp
   return Reply::Integer(done);
 }
 
-Reply RunBoundedRead(const DataCommand& command, Keyspace& rows, const ApplyOptions& options) {
+// `work` is set unless the command exceeds its budget.
+Reply RunBoundedRead(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,
+                     std::uint64_t& work) {
   Reply reply = RunWithinBudget(rows, kAppliedReplyBytesMax, options, [&] {
     rows.SetBudget(BoundedReadBudget());
     try {
       Reply read = RunDataCommand(command, rows, options);
       rows.ChargeLastEdit();  // it may have removed an expired key
+      work = rows.budget().work();
       return read;
     } catch (const OverBudget&) {
       throw OverBudget{ReplyOf(TurnedAway::kOverBound)};
@@ -377,16 +380,34 @@ Reply RunBoundedRead(const DataCommand& command, Keyspace& rows, const ApplyOpti
 
 // A command of a client is rolled back if it exceeds its budget, or its reply finds no room.
 Reply RunAdmitted(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,
-                  const KeptReplies* replies) {
+                  const KeptReplies* replies, std::uint64_t& work) {
   const std::uint64_t bytes_max = HasBudget(command) ? rows.applied().command_bytes_max : 0;
   return RunWithinBudget(rows, bytes_max, options, [&] {
     Reply reply = RunDataCommand(command, rows, options);
+    rows.ChargeLastEdit();
+    work = bytes_max == 0 ? 0 : rows.budget().work();
     if (replies == nullptr || bytes_max == 0) return reply;
     if (std::optional<Reply> refusal = replies->RefusalOf(command.origin, reply)) {
       throw OverBudget{*std::move(refusal)};
     }
     return reply;
   });
+}
+
+// The first command of a stage always runs, and further ones until the stage has done its share.
+Reply RunInStage(const DataCommand& command, Keyspace& rows, const ApplyOptions& options,
+                 const KeptReplies* replies) {
+  const std::uint64_t earlier_work = rows.applied().stage_work;
+  if (earlier_work >= kStageWorkMax) return ReplyOf(TurnedAway::kNoRoom);
+  if (const std::optional<TurnedAway> why = WhyNotRun(command, rows)) return ReplyOf(*why);
+  if (!command.origin.is_bounded && IsFenced(command, rows)) return FencedReply();
+  std::uint64_t work = kStageWorkMax;
+  Reply reply = command.origin.is_bounded ? RunBoundedRead(command, rows, options, work)
+                                          : RunAdmitted(command, rows, options, replies, work);
+  if (replies != nullptr && rows.AtLevel(kFeatureLevelKeptReplies)) {
+    rows.applied().stage_work = earlier_work + work;
+  }
+  return reply;
 }
 
 // What a client sent, which may have come before. `run` gets its session, if it has one.
@@ -506,13 +527,11 @@ Result<Reply> ApplyDataCommand(std::string_view bytes, Keyspace& rows, const App
 Result<Reply> ApplyDataCommand(const DataCommand& command, Keyspace& rows,
                                const ApplyOptions& options) {
   rows.BeginLogCommand();
+  if (command.origin.follows == 0) rows.applied().stage_work = 0;
   const std::size_t first_change = rows.events().changes.size();
   try {
     Reply reply = RunOnce(command.origin, rows, [&](const KeptReplies* replies) {
-      if (const std::optional<TurnedAway> why = WhyNotRun(command, rows)) return ReplyOf(*why);
-      if (command.origin.is_bounded) return RunBoundedRead(command, rows, options);
-      if (IsFenced(command, rows)) return FencedReply();
-      return RunAdmitted(command, rows, options, replies);
+      return RunInStage(command, rows, options, replies);
     });
     if (command.origin.session != 0) SignChanges(rows, first_change, command.origin);
     ApplyOptions after = options;  // a ClockShift may just have raised the clock
@@ -605,7 +624,7 @@ Result<ReadOutcome> RunRead(const CommandSpec& spec, Arguments arguments, RowSou
   keyspace.applied().feature_level = options.level;
   keyspace.applied().places = places;
   if (options.hints != nullptr) {
-    keyspace.SetBudget(CommandBudget(options.hints->command_bytes_max()));
+    keyspace.SetBudget(CommandBudget::AtLevel(options.level, options.hints->command_bytes_max()));
     keyspace.applied().clock_offset_ms = options.hints->clock_offset_ms();
   }
   if (!source.MayBlock()) keyspace.budget().KeepBrief();

@@ -31,9 +31,7 @@ Reply LogMessage(Transaction& txn, Arguments args) {
 }  // namespace
 
 CommandBudget BoundedReadBudget() {
-  CommandBudget budget(kBoundedReadBytesMax);
-  budget.Step(budget.steps_left() - kBoundedReadStepsMax);
-  return budget;
+  return {kBoundedReadBytesMax, kBoundedReadStepsMax};
 }
 
 bool FitsBoundedRead(const Reply& reply) {

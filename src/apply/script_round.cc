@@ -14,7 +14,9 @@
 #include "seshat/apply/pipelined_commands.h"
 #include "seshat/apply/reply_delivery.h"
 #include "seshat/apply/script_leases.h"
+#include "seshat/base/check.h"
 #include "seshat/base/try.h"
+#include "seshat/base/wire_format.h"
 #include "seshat/keyspace/command_stops.h"
 #include "seshat/keyspace/key_layout.h"
 #include "seshat/keyspace/transaction.h"
@@ -199,6 +201,18 @@ Reply Publish(Transaction& txn, Arguments args) {
 
 }  // namespace
 
+std::map<std::string, std::string> NothingYet::Lines() const {
+  DataCommand decoded;
+  SESHAT_CHECK(DecodeDataCommand(command, decoded).has_value());
+  std::map<std::string, std::string> lines;
+  for (const WaitCondition& condition : WaitConditionsOf(decoded)) {
+    std::string& line = lines[condition.row_key];
+    AppendWithLength(line, condition.row_key);
+    AppendWithLength(line, condition.IsAlwaysMet() ? command : condition.test);
+  }
+  return lines;
+}
+
 Reply NothingYet::Encode() const {
   Reply reply = Reply::Array({ReplyOf(TurnedAway::kNotYet), Reply::Bulk(command),
                               Reply::Integer(timeout_ms), Reply::Bulk(signature)});
@@ -213,7 +227,8 @@ std::optional<NothingYet> NothingYet::Decode(const Reply& reply) {
   const std::vector<Reply>& items = reply.items;
   DataCommand decoded;
   if (items.size() < 4 || items[0].turned_away != TurnedAway::kNotYet ||
-      !DecodeDataCommand(items[1].text, decoded)) {
+      !DecodeDataCommand(items[1].text, decoded) ||
+      !DataCommandTable().Resolve(decoded.arguments)) {
     return std::nullopt;
   }
   NothingYet nothing{items[1].text, items[2].integer, items[3].text};
@@ -261,7 +276,7 @@ ScriptRound::ScriptRound(std::unique_ptr<RowSource> source, GatheredRows* gather
 }
 
 void ScriptRound::BeginRun() {
-  rows_.SetBudget(CommandBudget(rows_.applied().command_bytes_max));
+  rows_.SetBudget(CommandBudget::AtLevel(level(), rows_.applied().command_bytes_max));
 }
 
 bool ScriptRound::is_abandoned() const {
@@ -286,12 +301,12 @@ void ScriptRound::InterruptIfParked(const Command&... command) {
   }
 }
 
-void ScriptRound::BeginGathered(UnixMillis now, std::uint64_t seed, std::uint64_t budget_bytes) {
+void ScriptRound::BeginGathered(UnixMillis now, std::uint64_t seed, const CommandBudget& budget) {
   options_.entry_time = now;
   options_.random_seed = seed - rows_.applied().revision.value();
   random_seed_ = seed;
   first_change_ = rows_.events().changes.size();
-  rows_.SetBudget(CommandBudget(budget_bytes));
+  rows_.SetBudget(budget);
 }
 
 Result<std::optional<Reply>> ScriptRound::FindKept(const CommandOrigin& origin) {

@@ -189,7 +189,7 @@ Reply AwaitChange(Transaction& txn, Arguments args) {
   throw NotYet{};
 }
 
-// A read with Merge::kSortByKey holds all locks itself, so it waits for none.
+// Without pinned views, a read with Merge::kSortByKey holds all locks itself, so it waits for none.
 SlotSet SlotsOfPart(Arguments args) {
   const CommandSpec* const spec = DataCommandTable().Find(args[1]);
   return spec != nullptr && spec->data.merge == Merge::kSortByKey ? SlotSet() : SlotSet::All();

@@ -99,10 +99,10 @@ TEST_F(JsonCommandsTest, RepliesAndUpdatesThatMultiplyStopAtTheBudget) {
                                              {"JSON.RESP", "k", "$[" + Times(200, "-1,") + "0]"},
                                              {"JSON.SET", "k", "$.*", large},
                                              {"JSON.MSET", "k", "$[0]", "1", "k", "$.*", large},
-                                             {"JSON.ARRAPPEND", "k", "$.*", large},
-                                             {"JSON.DEL", "k", "$[?$[?$[?@==1]]]"}}) {
+                                             {"JSON.ARRAPPEND", "k", "$.*", large}}) {
     EXPECT_THAT(shard_.Run(call).text.substr(0, 200), HasSubstr("command_bytes_max")) << call[0];
   }
+  EXPECT_THAT(shard_.Run({"JSON.DEL", "k", "$[?$[?$[?@==1]]]"}).text, HasSubstr("too many steps"));
   EXPECT_EQ(Get(), document);
 }
 

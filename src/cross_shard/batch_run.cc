@@ -11,6 +11,7 @@
 #include "seshat/apply/script_leases.h"
 #include "seshat/base/check.h"
 #include "seshat/base/try.h"
+#include "seshat/ports/time_slice.h"
 #include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/space_check.h"
 
@@ -21,6 +22,7 @@ namespace {
 constexpr std::size_t kBatchBytesTarget = 4 << 20;
 // A larger command that needs only one shard is sent there, so that its rows need not travel.
 constexpr std::uint64_t kGuestBudgetBytes = 16 << 20;
+constexpr std::uint64_t kGuestStepsMax = 8 << 20;
 // Until shard 1 has applied an entry with the cluster's budget.
 constexpr std::uint64_t kDefaultBudgetBytes = 8 * kTransactionBytesMax;
 
@@ -97,6 +99,7 @@ Result<BatchRun::End> BatchRun::RunAll(std::span<BatchCommand* const> commands,
       env_.commands, i, count_,
       [&](CommandRows& wanted, std::size_t at) { wanted.Add(commands[at]->bytes); },
       [&](Slot slot) { return rows_.ShardOf(slot); });
+  const TimeSlice slice(*env_.ports.clock);
   for (; i < count_; ++i) {
     rows_.Avoid(commands[i]->needs_space ? avoided.by_growth : avoided.by_all);
     SESHAT_TRY_ASSIGN(const End end, RunOne(*commands[i]));
@@ -104,7 +107,7 @@ Result<BatchRun::End> BatchRun::RunAll(std::span<BatchCommand* const> commands,
     if (end == End::kRepeat && RoomNeededBy(*commands[i]->verdict) > 0) count_ = i + 1;
     if (end != End::kComplete) return end;
     const bool is_full = round_->changed_bytes() + reply_bytes_ > kBatchBytesTarget;
-    if (is_full || round_->has_changed_databases()) count_ = i + 1;
+    if (is_full || round_->has_changed_databases() || slice.IsUsed()) count_ = i + 1;
   }
   SESHAT_TRY(round_->TakeWrites(std::bind_front(&GatheredWrites::Take, &writes_)));
   if (rows_.stop()) return End::kInterrupted;
@@ -134,7 +137,9 @@ Result<BatchRun::End> BatchRun::RunOne(BatchCommand& command) {
       reader_.ReplicaOf(kFirstDataGroup)->info->hints.command_bytes_max();
   const std::uint64_t budget = cluster_budget != 0 ? cluster_budget : kDefaultBudgetBytes;
   round_->BeginGathered(reader_.TimeOf(command.scope.slots, rows_), command.seed,
-                        is_guest ? std::min(kGuestBudgetBytes, budget) : budget);
+                        is_guest
+                            ? CommandBudget(std::min(kGuestBudgetBytes, budget), kGuestStepsMax)
+                            : CommandBudget::AtLevel(round_->level(), budget));
   bool was_stopped = false;
   SESHAT_TRY_ASSIGN(command.outcome, Execute(command, was_stopped));
   if (const std::optional<GatheringStop>& stop = rows_.stop()) {

@@ -108,7 +108,10 @@ Future<CallStatus> Coordinator::Serve() {
 std::vector<BatchCommand*> Coordinator::TakeCommands() {
   std::vector<BatchCommand*> taken;
   std::size_t bytes = 0;
+  const bool is_script_busy = calls_.routing().clients.BusyReply().has_value();
   for (Request& request : queue_) {
+    if (request.has_scripts && is_script_busy) continue;  // OnTimer refuses it
+    if (request.is_slow && !taken.empty()) continue;      // the others would wait for its reply
     for (BatchCommand& command : std::span(request.commands).subspan(request.outcomes.size())) {
       if (!Admit(request, command)) break;
       bytes += command.bytes.size();
@@ -186,7 +189,9 @@ void Coordinator::Forget(const TransactionId& decision) {
 
 Coordinator::Requests Coordinator::TakeOutcomes(std::size_t count) {
   Requests awaiting;
+  Requests cut_off;
   for (auto request = queue_.begin(); request != queue_.end();) {
+    const bool has_run = request->in_batch > 0 && count > 0;
     for (std::size_t left = std::exchange(request->in_batch, 0); left > 0 && count > 0;
          --left, --count) {
       CommandOutcome& outcome = request->commands[request->outcomes.size()].outcome;
@@ -194,13 +199,16 @@ Coordinator::Requests Coordinator::TakeOutcomes(std::size_t count) {
       request->outcomes.push_back(std::move(outcome));
     }
     if (request->outcomes.size() < request->commands.size()) {
-      ++request;
+      request->is_slow |= has_run;
+      const auto unfinished = request++;
+      if (has_run) cut_off.splice(cut_off.end(), queue_, unfinished);
     } else if (request->awaits_delivery) {
       awaiting.splice(awaiting.end(), queue_, request++);
     } else {
       request = Finish(request, {});
     }
   }
+  queue_.splice(queue_.end(), cut_off);
   return awaiting;
 }
 
@@ -238,13 +246,23 @@ void Coordinator::ArmTimer() {
 void Coordinator::OnTimer() {
   is_timer_armed_ = false;
   const std::optional<Reply> busy = calls_.routing().clients.BusyReply();
-  const std::string why =
-      busy ? busy->text : "timed out while its slots were in use (limits.request_ms_max)";
-  const auto refusal =
-      CommandOutcome::NotApplied(Error(ErrorCode::kResourceExhausted, why), kNoNode);
+  const auto refusal = [](std::string why) {
+    return CommandOutcome::NotApplied(Error(ErrorCode::kResourceExhausted, std::move(why)),
+                                      kNoNode);
+  };
+  // A batch without scripts does not need the thread that is busy.
+  const bool is_batch_blocked = busy && std::ranges::any_of(queue_, [](const Request& request) {
+                                  return request.in_batch > 0 && request.has_scripts;
+                                });
   for (auto request = queue_.begin(); request != queue_.end();) {
-    const bool is_overdue = request->in_batch == 0 && (busy || calls_.Now() >= request->held_until);
-    request = is_overdue ? Finish(request, refusal) : std::next(request);
+    if (request->in_batch == 0 && (is_batch_blocked || (busy && request->has_scripts))) {
+      request = Finish(request, refusal(busy->text));
+    } else if (request->in_batch == 0 && calls_.Now() >= request->held_until) {
+      request =
+          Finish(request, refusal("timed out while its slots were in use (limits.request_ms_max)"));
+    } else {
+      ++request;
+    }
   }
   if (!is_busy_ && !delay_.IsActive(calls_.Now())) {
     for (const TransactionId& id : std::exchange(delivered_, {})) ForgetDecision(calls_, id);

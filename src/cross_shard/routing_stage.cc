@@ -174,7 +174,7 @@ void RoutingStage::OnTurnedAway(TurnedAway why) {
 }
 
 void RoutingStage::Conclude(Answer answer) {
-  LeaveLine();
+  LeaveLines();
   if (memory_ != nullptr) memory_->EndRead();
   // A client's own number stays valid when it is turned away. A copy may still be on its way.
   if (command().may_be_applied && answer.reply.IsNotApplied()) {
@@ -208,39 +208,47 @@ void RoutingStage::OnNothingYet(const NothingYet& nothing) {
   turn_.is_in_burst = false;
   took_over_at_.reset();
   ++waits_;
-  awaited_.clear();
-  for (const auto& [row_key, revision] : nothing.revisions) {
-    std::vector<std::string>& arguments = awaited_[calls_.table()->ShardOf(SlotOfRow(row_key))];
-    if (arguments.empty()) arguments.emplace_back(kAwaitChange);
-    arguments.insert(arguments.end(), {row_key, std::to_string(revision.value())});
+  if (lines_.empty()) {
+    for (auto& [row_key, name] : nothing.Lines()) {
+      const auto line = lane().wait_lines().try_emplace(std::move(name)).first;
+      lines_.emplace(row_key, PlaceInLine{line, line->second.insert(line->second.end(), this)});
+    }
   }
-  if (!in_line_) {
-    const auto line = lane().wait_lines().try_emplace(nothing.signature).first;
-    in_line_ = {line, line->second.insert(line->second.end(), this)};
+  for (auto& [row_key, in_line] : lines_) {
+    const auto seen = nothing.revisions.find(row_key);
+    in_line.revision = seen == nothing.revisions.end() ? Revision() : seen->second;
+    in_line.is_watched = false;
   }
-  if (in_line_->line->second.front() == this) AwaitChanges();
+  AwaitChanges();
 }
 
-void RoutingStage::LeaveLine() {
-  if (!in_line_) return;
-  const auto [line, place] = *in_line_;
-  in_line_.reset();
-  const bool was_first = place == line->second.begin();
-  line->second.erase(place);
-  if (line->second.empty()) {
-    lane().wait_lines().erase(line);
-    return;
+void RoutingStage::LeaveLines() {
+  std::vector<std::shared_ptr<RoutingStage>> heirs;
+  const std::list<Stage*>* longest = nullptr;
+  for (const auto& [row_key, in_line] : std::exchange(lines_, {})) {
+    std::list<Stage*>& line = in_line.line->second;
+    const bool was_first = in_line.place == line.begin();
+    line.erase(in_line.place);
+    if (line.empty()) {
+      lane().wait_lines().erase(in_line.line);
+      continue;
+    }
+    auto* const first = static_cast<RoutingStage*>(line.front());
+    if (was_first) heirs.push_back(first->Share(first));
+    if (longest == nullptr || line.size() > longest->size()) longest = &line;
   }
   std::vector<std::shared_ptr<RoutingStage>> woken;
-  for (Stage* const stage : line->second | std::views::take(kBurstAttemptsMax)) {
-    if (!turn_.is_in_burst || woken.size() == 2) break;
-    auto* const next = static_cast<RoutingStage*>(stage);
-    if (std::exchange(next->is_waiting_, false)) woken.push_back(next->Share(next));
+  if (turn_.is_in_burst && longest != nullptr) {
+    for (Stage* const stage : *longest | std::views::take(kBurstAttemptsMax)) {
+      auto* const next = static_cast<RoutingStage*>(stage);
+      if (std::exchange(next->is_waiting_, false)) woken.push_back(next->Share(next));
+      if (woken.size() == 2) break;
+    }
   }
-  auto* const first = static_cast<RoutingStage*>(line->second.front());
-  if (was_first && first->is_waiting_) {
-    first->took_over_at_ = calls_.Now();
-    first->AwaitChanges();
+  for (const auto& heir : heirs) {
+    if (!heir->is_waiting_) continue;
+    heir->took_over_at_ = calls_.Now();
+    heir->AwaitChanges();
   }
   for (const auto& next : woken) {
     if (!next->finished()) next->TryAgain(/*is_in_burst=*/true);
@@ -256,7 +264,14 @@ void RoutingStage::TryAgain(bool is_in_burst) {
 }
 
 void RoutingStage::AwaitChanges() {
-  for (const auto& [group, arguments] : awaited_) AwaitChange(group, arguments);
+  std::map<GroupId, std::vector<std::string>> calls;
+  for (auto& [row_key, in_line] : lines_) {
+    if (in_line.line->second.front() != this || std::exchange(in_line.is_watched, true)) continue;
+    std::vector<std::string>& arguments = calls[calls_.table()->ShardOf(SlotOfRow(row_key))];
+    if (arguments.empty()) arguments.emplace_back(kAwaitChange);
+    arguments.insert(arguments.end(), {row_key, std::to_string(in_line.revision.value())});
+  }
+  for (auto& [group, arguments] : calls) AwaitChange(group, std::move(arguments));
 }
 
 void RoutingStage::AwaitChange(GroupId group, std::vector<std::string> arguments) {
@@ -284,7 +299,7 @@ void RoutingStage::StopWaiting(Reply reply) {
 
 void RoutingStage::OnAbandoned() {
   if (finished()) return;
-  LeaveLine();
+  LeaveLines();
   if (const std::shared_ptr<Stage> call = call_.lock()) call->Abandon();
   Finish();
 }

@@ -7,6 +7,7 @@
 #include "seshat/apply/command_read_ahead.h"
 #include "seshat/apply/command_scope.h"
 #include "seshat/base/check.h"
+#include "seshat/ports/time_slice.h"
 #include "seshat/routing/read_stage.h"
 
 namespace seshat {
@@ -56,8 +57,8 @@ SpanningReadStage::SpanningReadStage(StageSetup its_setup)
 
 bool SpanningReadStage::Takes(const CommandSpec& spec) {
   return spec.data.slots == nullptr && spec.data.awaited_slots == nullptr &&
-         (spec.keys.first != 0 || Has(spec.flags, CommandFlag::kMovableKeys) ||
-          spec.node.runs_queue);
+         (spec.keys.first != 0 || spec.keys.count_at != 0 ||
+          Has(spec.flags, CommandFlag::kMovableKeys) || spec.node.runs_queue);
 }
 
 void SpanningReadStage::Add(const CommandSpec& spec, Arguments arguments,
@@ -166,8 +167,10 @@ void SpanningReadStage::Walk(Round& round) {
         wanted.Add(open.options.database, *answers_[open.index].spec, open.arguments.view());
       },
       [&](Slot slot) { return round.rows.ShardOf(slot); });
+  const MonotonicTime slice_end = env().Now() + kTimeSlice;
   for (; round.pause == Pause::kNone && round.end < open_.size(); ++round.end) {
     if (round.reply_bytes > kRoundReplyBytesTarget) return;
+    if (round.end > next_ && env().Now() >= slice_end) return;
     Open& open = open_[round.end];
     if (unreadable_.Overlaps(open.slots)) {
       open.reply = why_unreadable_;

@@ -206,6 +206,7 @@ std::string EncodeAppliedState(const AppliedState& state) {
   message.set_clock_offset_ms(state.clock_offset_ms);
   message.set_clock_correction(state.clock_correction);
   message.set_holds_expiry(state.holds_expiry);
+  message.set_stage_work(state.stage_work);
   if (state.clock_shift) {
     v1::ClockShift& shift = *message.mutable_clock_shift();
     shift.set_by_ms(state.clock_shift->by_ms);
@@ -243,6 +244,7 @@ Result<AppliedState> DecodeAppliedState(std::string_view bytes) {
       .feature_level = std::max(kFeatureLevelMin, FeatureLevel(message.feature_level())),
       .command_bytes_max = message.command_bytes_max(),
       .next_entry_commands = message.next_entry_commands(),
+      .stage_work = message.stage_work(),
       .clock_offset_ms = message.clock_offset_ms(),
       .clock_correction = message.clock_correction(),
       .holds_expiry = message.holds_expiry(),

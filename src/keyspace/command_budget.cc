@@ -12,20 +12,35 @@ std::size_t MemoryOf(const Reply& reply) {
   return bytes;
 }
 
-CommandBudget::CommandBudget(std::uint64_t bytes_max, const std::function<void()>* on_large) {
-  if (bytes_max == 0) return;
-  bytes_max_ = bytes_max;
-  large_bytes_ = bytes_max / 16;
-  // Enough to fill the memory with small elements, each of which takes a few dozen steps.
-  steps_max_ = bytes_max / 2;
-  on_large_ = on_large;
+CommandBudget CommandBudget::AtLevel(FeatureLevel level, std::uint64_t bytes_max,
+                                     const std::function<void()>* on_large) {
+  if (bytes_max == 0) return {};
+  const bool follows_time = level >= kFeatureLevelKeptReplies;
+  CommandBudget budget(bytes_max, follows_time ? kStepsMax : bytes_max / 2);
+  if (follows_time) budget.pattern_steps_left_ = kPatternStepsMax;
+  budget.on_large_ = on_large;
+  return budget;
+}
+
+void CommandBudget::KeepBrief() {
+  constexpr std::uint64_t kBriefStepsMax = 100'000;
+  is_brief_ = steps_max_ > kBriefStepsMax;
+  steps_max_ = std::min(steps_max_, kBriefStepsMax);
+}
+
+void CommandBudget::StepInPattern(std::uint64_t steps, std::uint64_t linear_steps) {
+  Step(steps);
+  const std::uint64_t excess = steps - std::min(steps, linear_steps);
+  if (excess > pattern_steps_left_) {
+    throw OverBudget{Reply::Error(fmt::format(
+        "ERR matching the pattern needs more than {} steps; not applied", kPatternStepsMax))};
+  }
+  pattern_steps_left_ -= excess;
 }
 
 void CommandBudget::StepInJson(std::uint64_t steps) {
-  constexpr std::uint64_t kBriefStepsMax = 10'000;
   Step(steps);
   json_steps_ += steps;
-  if (is_brief_ && json_steps_ > kBriefStepsMax) throw NotInMemory{};
   if (is_limited() && json_steps_ > kJsonStepsMax) {
     throw OverBudget{Reply::Error(fmt::format(
         "ERR the JSON commands of a transaction or script need more than {} steps; not applied",
@@ -43,9 +58,12 @@ void CommandBudget::RequireLarge(std::uint64_t bytes) const {
 }
 
 void CommandBudget::ThrowTooLong() const {
-  throw OverBudget{Reply::Error(fmt::format(
-      "ERR command needs more than {} steps (half of limits.command_bytes_max); not applied",
-      steps_max_))};
+  if (is_brief_) throw NotInMemory{};
+  // Below feature level 5 the text is kept in sessions, and must equal that of release 1.0.
+  const std::string_view setting =
+      steps_max_ == bytes_max_ / 2 ? " (half of limits.command_bytes_max)" : "";
+  throw OverBudget{Reply::Error(
+      fmt::format("ERR command needs more than {} steps{}; not applied", steps_max_, setting))};
 }
 
 }  // namespace seshat

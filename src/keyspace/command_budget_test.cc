@@ -282,11 +282,10 @@ TEST_F(CommandBudgetTest, TrimmingNearlyEverythingDropsTheTreeWithoutReadingIt) 
 
 TEST_F(CommandBudgetTest, APatternThatTakesQuadraticTimeIsStopped) {
   shard_.Run({"SADD", "set", std::string(1'000'000, 'a')});
-  SetBudget(4 * kOneMebibyte);
+  SetBudget(4096 * kOneMebibyte);
 
   EXPECT_EQ(shard_.Run({"SSCAN", "set", "0", "MATCH", "*" + std::string(500'000, 'a') + "b"}).text,
-            "ERR command needs more than 2097152 steps (half of limits.command_bytes_max); not "
-            "applied");
+            "ERR matching the pattern needs more than 10000000 steps; not applied");
 }
 
 TEST_F(CommandBudgetTest, ADifferenceWithManySmallSetsTakesLinearWork) {

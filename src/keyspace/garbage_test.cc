@@ -91,6 +91,7 @@ TEST_F(GarbageTest, AFlushWithoutAFreePlaceEmptiesTheSmallest) {
 }
 
 TEST_F(GarbageTest, TheBudgetLimitsTheFlushesOfATransaction) {
+  shard_.level = kFeatureLevelResilient;  // whose limit on steps follows the limit on memory
   shard_.command_bytes_max = 1 << 20;
   const auto set_and_flush = [&](int times) {
     std::vector<std::string> commands;

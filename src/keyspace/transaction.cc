@@ -379,10 +379,12 @@ void Transaction::Hold(std::size_t bytes, std::size_t elements) {
 
 bool Transaction::Matches(std::string_view pattern, std::string_view text) {
   constexpr std::uint64_t kComparisonsPerStep = 32;
-  const std::uint64_t steps_max = std::min(budget().steps_left(), std::uint64_t{1} << 56) + 1;
+  const std::uint64_t linear_steps = 2 + (text.size() / 4);
+  const std::uint64_t steps_max =
+      std::min(budget().steps_left(), linear_steps + budget().pattern_steps_left()) + 1;
   const GlobMatch match =
       MatchGlob(pattern, text, LetterCase::kExact, steps_max * kComparisonsPerStep);
-  budget().Step(match.comparisons / kComparisonsPerStep);
+  budget().StepInPattern(match.comparisons / kComparisonsPerStep, linear_steps);
   return match.matches;
 }
 

@@ -3,7 +3,7 @@ seshat_layer(routing
     core/broadcast.cc core/call_result.cc core/forward_receiver.cc core/gather_memory.cc
     core/io_lane.cc core/leader_client.cc core/leader_directory.cc core/master_map.cc
     core/node_calls.cc core/peer_messages.cc core/pinned_views.cc core/proposal_gate.cc
-    core/read_stage.cc core/redirected_invalidations.cc core/remote_scripts.cc
+    core/read_stage.cc core/redirected_invalidations.cc
     core/request_traces.cc core/router.cc core/routing.cc core/script_lease.cc core/shard_calls.cc
     core/stage.cc core/stage_messages.cc core/subscriber_directory.cc core/write_stage.cc
     events/blocked_clients.cc events/event_feeds.cc events/event_pages.cc events/sentinel_watch.cc

@@ -33,7 +33,7 @@ class Connection(redis.Connection):
         return self.read()
 
     def wait_busy(self):
-        wait_until(lambda: self.run("PING").startswith("BUSY"), 20, "the node answers BUSY")
+        wait_until(lambda: self.run("FUNCTION", "STATS")[1], 20, "a script is over its time limit")
 
 
 @pytest.fixture(scope="module", params=[1, 4], ids=["one_shard", "shards"])
@@ -45,11 +45,10 @@ def nodes(request, tmp_path_factory):
 
 @pytest.fixture(params=[0, 1], ids=["leader", "follower"])
 def node(request, nodes):
-    """The only node with a short time limit. The others never reach theirs."""
     chosen = nodes.replicas_of("k")[request.param]
     chosen.client().set("k", 0)
     for each in nodes.nodes:
-        each.client().config_set("lua-time-limit", 50 if each is chosen else 2**62)
+        each.client().config_set("lua-time-limit", 50)
     return chosen
 
 
@@ -66,9 +65,11 @@ def test_busy_until_killed(node, keys, call, kind, other_kind):
     runner.send_command(*command)
     client.wait_busy()
 
-    for refused in (["GET", "k"], ["INCR", "k"], [other_kind, "KILL"]):
-        assert f"You can only call {kind} KILL" in client.run(*refused)
-    assert "discarded because of: BUSY" in transaction.run("EXEC")
+    if len(keys) == 1:  # across shards, a script holds no locks at first
+        assert f"You can only call {kind} KILL" in client.run("INCR", "k")
+        assert "discarded because of: BUSY" in transaction.run("EXEC")
+    assert f"You can only call {kind} KILL" in client.run(other_kind, "KILL")
+    assert (client.run("PING"), client.run("GET", "k")) == ("PONG", "0")
     assert client.run("FUNCTION", "STATS")[1][3] == command
     assert client.run(kind, "KILL") == "OK"
 
@@ -131,6 +132,36 @@ def test_another_node_serves_reads_and_refuses_writes(nodes):
     assert client.run("FUNCTION", "KILL").startswith("BUSY")
     assert client.run("SCRIPT", "KILL") == "OK"
     assert "killed by user" in runner.read()
+
+
+def test_a_busy_script_does_not_stop_the_other_shards_of_its_node(tmp_path):
+    with Cluster(tmp_path, count=1, shards=4) as cluster:
+        runner, client = Connection(cluster.nodes[0]), Connection(cluster.nodes[0])
+        client.run("CONFIG", "SET", "lua-time-limit", 50)
+        runner.send_command("EVAL", WRITE_FOREVER, 1, "k")
+        client.wait_busy()
+
+        # "k" is in the second quarter of the slots, "a" in the fourth and "b" in the first.
+        assert client.run("INCR", "a") == 1
+        assert client.run("MSET", "a", 2, "b", 2) == "OK"
+        assert client.run("INCR", "k").startswith("BUSY")
+        assert client.run("EVAL", "return 1", 1, "a").startswith("BUSY")
+        assert client.run("SCRIPT", "KILL") == "OK"
+
+
+def test_a_client_that_connects_during_a_busy_script_gets_its_database(node):
+    """ioredis goes on after a refused SELECT, and would use database 0."""
+    runner, client = Connection(node), Connection(node)
+    runner.send_command("EVAL", WRITE_FOREVER, 1, "k")
+    client.wait_busy()
+
+    newcomer = Connection(node)
+    selected = newcomer.run("SELECT", 4)
+    assert client.run("SCRIPT", "KILL") == "OK"
+    assert "killed by user" in runner.read()
+
+    assert selected == "OK"
+    assert " db=4 " in newcomer.run("CLIENT", "INFO")
 
 
 def test_subscribe_inside_multi(node):

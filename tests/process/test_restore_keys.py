@@ -14,6 +14,7 @@ from test_backup import STILL, back_up, succeeds
 LONG = [b"%d" % i for i in range(15_000)]
 SECOND_PIECE = rb":1\r\n\$3\r\n600\r\n.*EXEC\r\n"
 LAST_PIECE = rb"RENAMENX.*EXEC\r\n"
+SMALL_KEYS = rb"\nNX\r.*EXEC\r\n"
 
 
 @pytest.fixture(scope="module")
@@ -63,7 +64,7 @@ def test_all_types_come_back(flushed):
 
 
 @pytest.mark.parametrize("key, pattern", [
-    ("own:string", rb"\nNX\r"), ("own:short", LAST_PIECE), ("own:long", LAST_PIECE)])
+    ("own:string", SMALL_KEYS), ("own:short", SMALL_KEYS), ("own:long", LAST_PIECE)])
 def test_a_key_that_a_client_creates_at_the_last_moment_is_kept(flushed, key, pattern):
     with held_at(pattern, flushed, key) as (gate, process):
         assert flushed.client.set(key, "newer", nx=True)
@@ -71,6 +72,15 @@ def test_a_key_that_a_client_creates_at_the_last_moment_is_kept(flushed, key, pa
         assert f'kept: key "{key}"\nRestored 0 keys' in output_of(process)
 
     assert flushed.client.get(key) == b"newer" and flushed.client.dbsize() == 1
+
+
+def test_such_a_key_does_not_keep_out_the_others_of_its_transaction(flushed):
+    with held_at(SMALL_KEYS, flushed, "own:s*") as (gate, process):
+        flushed.client.set("own:short", "newer")
+        gate.open()
+        assert 'kept: key "own:short"\nRestored 1 key' in output_of(process)
+
+    assert flushed.client.mget("own:short", "own:string") == [b"newer", b"1"]
 
 
 @pytest.mark.parametrize("pattern", [rb"\n600\r\n.*EXEC\r\n", SECOND_PIECE, LAST_PIECE])

@@ -56,10 +56,7 @@ def test_a_script_that_never_ends_is_stopped_and_has_changed_nothing(cluster):
             ended.append(str(error))
 
     def is_busy():
-        try:
-            return not leader_client.ping()
-        except redis.ResponseError as error:
-            return "BUSY" in str(error)
+        return leader_client.execute_command("FUNCTION", "STATS")[1]
 
     leader_client = leader.client()
     leader_client.config_set("busy-reply-threshold", 10)
@@ -111,7 +108,7 @@ def test_a_node_survives_when_the_next_leader_deletes_what_its_script_reads(tmp_
         admin.call("RPUSH", "list", *["x" * 200] * 200)
         admin.call("CONFIG", "SET", "busy-reply-threshold", 10)
         reply = pool.submit(old.client(socket_timeout=60).eval, READ_AFTER_DELETION, 1, "list")
-        wait_until(lambda: admin.call("PING") != b"PONG", 10, "the script runs")
+        wait_until(lambda: admin.call("FUNCTION", "STATS")[1], 10, "the script runs")
 
         assert old.ask("leader", "transfer", "--group", "data", "--to", new.id).returncode == 0
         new.client().pipeline().delete("list").set("deleted", 1).execute()

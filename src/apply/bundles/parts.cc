@@ -82,6 +82,21 @@ std::uint64_t GrowthBy(const CommandSpec& spec, Arguments arguments) {
   return bytes;
 }
 
+// Whether the write may go through its whole value, however short its arguments are.
+bool WalksValue(const CommandSpec& spec) {
+  using enum AclCategory;
+  return !Has(spec.flags, CommandFlag::kBoundedWork | CommandFlag::kFast) &&
+         Has(spec.categories, kJson | kList | kSortedSet | kStream);
+}
+
+// An upper estimate, from the root alone.
+std::uint64_t BytesOfValue(const Row& root) {
+  if (!root.exists()) return 0;
+  const ValueHead head = ReadHead(root.bytes);
+  return root.bytes.size() +
+         (head.last_page * (head.type == ValueType::kJson ? 16 << 10 : 2 << 10));
+}
+
 // Decides which units of a part the shard takes, and collects their keys.
 class PartBuilder {
  public:
@@ -94,6 +109,7 @@ class PartBuilder {
     is_first_reader_ = measuring_cost_ == 0;
     writes_.clear();
     room_ = 0;
+    walked_bytes_ = 0;
     is_contended_ = false;
     if (std::ranges::all_of(pieces, std::bind_front(&PartBuilder::AddPiece, this))) return room_;
     part_.keys.resize(earlier_keys_);
@@ -115,6 +131,8 @@ class PartBuilder {
   bool AddPiece(const Piece& piece) {
     if (piece.kind == PieceKind::kGuarded)
       return AddGuarded(Parsed<v1::GuardedWrite>(piece.command));
+    // An ordered unit cannot be cut short, but the coordinator can cut a stage.
+    if (walked_bytes_ >= kCostOfBudgetStep * kStageWorkMax) return false;
     RequireSound(DecodeDataCommand(piece.command, command_).has_value());
     const bool is_large = piece.command.size() > kSharedWriteBytesMax;
     if (command_.kind != DataCommand::Kind::kTransaction) return AddCommand(command_, is_large);
@@ -155,6 +173,11 @@ class PartBuilder {
       }
       // Such a client is not served while a key of it is parked, and could starve.
       if (IsAwaitedWithOtherKeys(txn_.rows(), command.database, key)) return false;
+      if (WalksValue(*spec)) {
+        const int place = txn_.PlaceOf(command.database);
+        walked_bytes_ += BytesOfValue(txn_.rows().Find(ValueRowKey(RowKind::kValue, place, key))) +
+                         writes_[mark];
+      }
       if (growth == 0) growth = GrowthBy(*spec, command.arguments);
       writes_[mark] += growth;
     }
@@ -190,7 +213,6 @@ class PartBuilder {
       return false;
     }
     Keyspace& rows = txn_.rows();
-    const std::uint64_t steps_before = BoundedReadBudget().steps();
     std::size_t room = growth;
     rows.SetBudget(BoundedReadBudget());
     bool fits = true;
@@ -211,8 +233,7 @@ class PartBuilder {
     }
     fits = fits && room < kMeasuringCostMax;
     if (fits && room > kSmallReplyBytesMax) room_ += room;
-    measuring_cost_ +=
-        (fits ? room : 0) + (kCostOfBudgetStep * (rows.budget().steps() - steps_before));
+    measuring_cost_ += (fits ? room : 0) + (kCostOfBudgetStep * rows.budget().steps());
     rows.SetBudget({});
     return fits;
   }
@@ -228,6 +249,7 @@ class PartBuilder {
   bool is_first_reader_ = true;
   std::map<KeyMark, std::uint64_t> writes_;  // the sum of GrowthBy
   std::size_t room_ = 0;
+  std::uint64_t walked_bytes_ = 0;
   bool is_contended_ = false;
 };
 

@@ -42,6 +42,10 @@ bool HasEntryAfter(const Stream& stream, StreamId id) {
 
 }  // namespace
 
+bool WaitCondition::IsAlwaysMet() const {
+  return test.front() == kAlwaysMet;
+}
+
 std::vector<WaitCondition> WaitConditionsOf(const DataCommand& command) {
   const CommandSpec& spec = SpecOf(command);
   std::vector<WaitCondition> conditions;
@@ -91,7 +95,7 @@ bool IsMet(Keyspace& rows, const WaitCondition& condition) {
 std::string WaitSignatureOf(const DataCommand& command) {
   std::string signature;
   for (const WaitCondition& condition : WaitConditionsOf(command)) {
-    if (condition.test.front() == kAlwaysMet) {
+    if (condition.IsAlwaysMet()) {
       return kAlwaysMet + EncodeClientCommand(command.database, command.arguments);
     }
     for (const std::string* part : {&condition.row_key, &condition.test}) {

@@ -18,6 +18,8 @@ struct WaitCondition {
   std::string row_key = {};  // of the value, with the database as SELECT knows it
   std::string test = {};     // never empty; the bytes are on disk (docs/formats.md)
 
+  // Then only running the command tells whether it has a reply.
+  bool IsAlwaysMet() const;
   auto operator<=>(const WaitCondition&) const = default;
 };
 

@@ -97,10 +97,6 @@ void ProposalGate::Propose(std::vector<std::string> commands, const TraceContext
 }
 
 void ProposalGate::Admit(Batch batch) {
-  if (const std::optional<Reply> busy = routing_.clients.BusyReply()) {
-    AnswerWhileBusy(routing_, *busy, batch.commands, batch.outcomes);
-    return batch.Finish({});
-  }
   absences_.Update(routing_.absent_nodes, *group_);
   batch.has_scripts = std::ranges::any_of(batch.commands, MayRunScripts);
   batch.is_statistics =
@@ -131,10 +127,11 @@ void ProposalGate::ProposeInternal(std::string command, UniqueFunction<void(Comm
 }
 
 bool ProposalGate::PassOrHold(Batch& batch) {
+  bool begins = false;
   {
     const MutexLock lock(mutex_);
     if (!batch.has_scripts &&
-        (phase_ == Phase::kOpen || (phase_ == Phase::kWaiting && !MustDrain()))) {
+        (phase_ == Phase::kOpen || (phase_ != Phase::kRunning && !MustDrain()))) {
       ++in_flight_;
       return true;
     }
@@ -145,9 +142,10 @@ bool ProposalGate::PassOrHold(Batch& batch) {
     }
     held_.push_back(std::move(batch));
     if (phase_ == Phase::kOpen) phase_ = Phase::kWaiting;
-    if (!MayBegin()) return false;
+    begins = MayBegin();
   }
-  PostRound();
+  if (routing_.clients.BusyReply()) RefuseOverdue();
+  if (begins) PostRound();
   return false;
 }
 
@@ -226,6 +224,7 @@ bool ProposalGate::MustDrain() const {
 
 bool ProposalGate::BeginRound() {
   const MutexLock lock(mutex_);
+  phase_ = Phase::kRunning;
   if (rounds_to_drain_ > 0) --rounds_to_drain_;
   return in_flight_ > 0;
 }
@@ -240,7 +239,7 @@ void ProposalGate::OnEarlyRound(bool has_failed) {
 bool ProposalGate::MayBegin() {
   if (phase_ != Phase::kWaiting || has_round_in_flight_ || delay_.is_active()) return false;
   if (in_flight_ > 0 && MustDrain()) return false;
-  phase_ = Phase::kRunning;
+  phase_ = Phase::kPosted;
   return true;
 }
 
@@ -283,6 +282,7 @@ ProposalGate::Batches ProposalGate::TakeScripts() {
   std::size_t commands = 0;
   std::erase_if(held_, [&](Batch& batch) {
     if (!batch.has_scripts || commands >= kRoundCommandsMax) return false;
+    if (batch.is_slow && !round.empty()) return false;  // the others would wait for its reply
     // In the round of an endless script, FUNCTION STATS would never be answered.
     if (!round.empty() && batch.is_statistics != round.front().is_statistics) return false;
     commands += batch.commands.size();
@@ -354,23 +354,23 @@ void ProposalGate::ProposeRound(Batches round, RoundOutcome outcome, bool is_ear
   std::vector<Proposal> proposals;
   proposals.push_back(
       {.command = std::move(outcome.finished),
-       .waiter =
-           MakeCommandWaiter([self = shared_from_this(), proposed_at = routing_.env.Now(), is_early,
-                              round = std::move(round), runs = std::move(outcome.commands)](
-                                 const CommandOutcome& applied) mutable {
-             CompletionBatch::Add([self = std::move(self), proposed_at, is_early, applied,
-                                   round = std::move(round), runs = std::move(runs)]() mutable {
-               const bool has_effect =
-                   applied.kind == CommandOutcome::Kind::kApplied && !applied.reply.IsNull();
-               if (is_early) self->OnEarlyRound(!has_effect);
-               if (has_effect) {
-                 self->DelayNextRound(round.size(), runs.size(),
-                                      self->routing_.env.Now() - proposed_at);
-               }
-               self->OnRound(applied, std::move(round), std::move(runs));
-               self->OnSent(/*is_round=*/true);
-             });
-           }),
+       .waiter = MakeCommandWaiter([self = shared_from_this(), proposed_at = routing_.env.Now(),
+                                    is_early, was_short = !outcome.has_used_slice,
+                                    round = std::move(round), runs = std::move(outcome.commands)](
+                                       const CommandOutcome& applied) mutable {
+         CompletionBatch::Add([self = std::move(self), proposed_at, is_early, was_short, applied,
+                               round = std::move(round), runs = std::move(runs)]() mutable {
+           const bool has_effect =
+               applied.kind == CommandOutcome::Kind::kApplied && !applied.reply.IsNull();
+           if (is_early) self->OnEarlyRound(!has_effect);
+           if (has_effect && was_short) {
+             self->DelayNextRound(round.size(), runs.size(),
+                                  self->routing_.env.Now() - proposed_at);
+           }
+           self->OnRound(applied, std::move(round), std::move(runs));
+           self->OnSent(/*is_round=*/true);
+         });
+       }),
        .trace = trace});
   {
     const MutexLock lock(mutex_);
@@ -410,12 +410,14 @@ void ProposalGate::OnRound(const CommandOutcome& outcome, Batches round,
     for (; run != runs.end() && batch->outcomes.size() < batch->commands.size(); ++run) {
       DropIfOverLimit(run->reply, batch->reply_bytes, routing_.env.StageReplyBytesMax());
       batch->outcomes.push_back(std::move(*run));
+      batch->is_slow = true;
     }
     if (is_applied && batch->outcomes.size() < batch->commands.size()) break;
     batch->Finish(outcome);
   }
   if (batch == round.end()) return;
   const MutexLock lock(mutex_);
+  if (batch->is_slow) held_.push_back(std::move(*batch++));
   held_.insert(held_.begin(), std::make_move_iterator(batch), std::make_move_iterator(round.end()));
   if (phase_ == Phase::kOpen) phase_ = Phase::kWaiting;
 }

@@ -37,19 +37,6 @@ class ProposalGateTest : public testing::Test {
     CommitSlowly();
   }
 
-  // Sends a script to node 2, whose answer is outstanding when this node asks what it runs.
-  TestTransport::PendingCall ForwardSlowScript() {
-    node_.group->leader = NodeId(2);
-    client_.Pipeline({{"CONFIG", "SET", "lua-time-limit", "10"}, increment_});
-    TestTransport::PendingCall script = node_.transport.TakeCall();
-    node_.loop.Advance(milliseconds(30));
-    return script;
-  }
-  void AnswerPoll(const std::optional<ScriptStatus>& script) {
-    node_.transport.TakeCall().done(EncodeNodeAnswer({.first_session = 1, .script = script}));
-    node_.loop.Advance(milliseconds(30));
-  }
-
   const TestClient::Command increment_ = {"EVAL", "return redis.call('incr', 'n')", "0"};
   const TestClient::Command draining_ = {
       "EVAL", "redis.call('dbsize') return redis.call('incr', 'n')", "0"};
@@ -212,23 +199,16 @@ TEST_F(ProposalGateTest, AScriptThatShutdownStopsIsNotAcknowledged) {
   EXPECT_EQ(client_.Received(), "-CLUSTERDOWN this node is stopping; not applied\r\n");
 }
 
-TEST_F(ProposalGateTest, AFollowerIsBusyOnlyWhileItsLeaderRunsALongScript) {
-  TestTransport::PendingCall script = ForwardSlowScript();
-  AnswerPoll(std::nullopt);
-  EXPECT_EQ(other_.Run({"PING"}), "+PONG\r\n");
-  AnswerPoll(ScriptStatus{.duration = milliseconds(9)});
-  EXPECT_EQ(other_.Run({"PING"}), "+PONG\r\n");
+TEST_F(ProposalGateTest, BusyGoesOnlyToTheCommandsThatWaitForTheScript) {
+  RunningScript& script = node_.service().subsystems().clients.running_script;
+  script.Begin(ScriptKind::kScript, "of another shard", {}, {}, node_.loop.Now());
+  node_.loop.Advance(seconds(6));
 
-  AnswerPoll(ScriptStatus{.name = "slow", .duration = seconds(1)});
-  EXPECT_THAT(other_.Run({"PING"}), StartsWith("-BUSY "));
-  EXPECT_THAT(other_.Run({"FUNCTION", "STATS"}), HasSubstr("slow"));
-
-  script.done(EncodeForwardReply(
-      {.status = ForwardReply::Status::kDone, .leader = {}, .replies = {":1\r\n"}, .message = {}}));
-  node_.loop.Run();
-  AnswerPoll(ScriptStatus{.duration = seconds(1)});  // overtaken by the reply
-  EXPECT_EQ(other_.Run({"PING"}), "+PONG\r\n");
-  EXPECT_TRUE(node_.transport.calls.empty());
+  EXPECT_THAT(client_.Run(increment_), StartsWith("-BUSY "));
+  EXPECT_EQ(client_.Run({"PING"}), "+PONG\r\n");
+  EXPECT_EQ(client_.Run({"INCR", "n"}), ":1\r\n");
+  EXPECT_EQ(client_.Run({"GET", "n"}), "$1\r\n1\r\n");
+  script.End();
 }
 
 TEST_F(ProposalGateTest, KillInATransactionHasItsUsualReply) {

@@ -10,6 +10,7 @@
 #include "seshat/apply/user_digests.h"
 #include "seshat/base/check.h"
 #include "seshat/ports/fatal.h"
+#include "seshat/ports/time_slice.h"
 #include "seshat/routing/request_traces.h"
 
 namespace seshat {
@@ -207,13 +208,15 @@ void ReadStage::OnForwarded(NodeId /*from*/, ForwardReply reply) {
   Finish();
 }
 
-Result<ReadOutcome> ReadStage::ExecuteNext(const ReadableRows& rows) {
+Result<ReadOutcome> ReadStage::ExecuteNext(const ReadableRows& rows, bool is_slice_used) {
   if (is_turned_away_) return ReadOutcome{.reply = ReplyOf(TurnedAway::kBehind)};
-  if (client() != nullptr && reply_bytes_ >= kStageReplyBytesTarget) {
+  // A node that has named no room cannot go on from a part, so its replies share one limit.
+  const bool may_end_early = client() != nullptr || peer_room_ != 0;
+  if ((client() != nullptr && reply_bytes_ >= kStageReplyBytesTarget) ||
+      (may_end_early && is_slice_used)) {
     return ReadOutcome{.reply = ReplyOf(TurnedAway::kNoRoom)};
   }
-  // Only the replies for a node that has named no room share one limit.
-  if (client() != nullptr || peer_room_ != 0) budget_.bytes = 0;
+  if (may_end_early) budget_.bytes = 0;
   const Open& open = open_[next_];
   Result<ReadOutcome> outcome =
       ExecuteRead(*answers_[open.index].spec, open.arguments.view(), rows, open.options, budget_);
@@ -227,7 +230,8 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
   const ReadableRows rows{.store = env().ports.store, .group = group(), .tier = tier};
   CommandReadAhead ahead(env().commands, next_, open_.size(),
                          [this](CommandRows& wanted, std::size_t i) { AddRows(wanted, i); });
-  for (; next_ < open_.size(); ++next_) {
+  const MonotonicTime slice_end = env().Now() + kTimeSlice;
+  for (const std::size_t first = next_; next_ < open_.size(); ++next_) {
     Open& open = open_[next_];
     open.options.read_time = permit_->leader_time;
     open.options.lookups = &route().replica.info->lookups;
@@ -236,7 +240,7 @@ ReadStage::Walk ReadStage::Execute(ReadTier tier) {
     open.options.awaited_locks = &open.awaited_locks;
     const LogIndex applied_before = replica()->AppliedIndex();
     const ReplyBudget budget_before = budget_;
-    Result<ReadOutcome> outcome = ExecuteNext(rows);
+    Result<ReadOutcome> outcome = ExecuteNext(rows, next_ > first && env().Now() >= slice_end);
     if (!outcome) {
       env().ports.fatal->StopNode(std::move(outcome).error().WithContext("read"));
       return {.pause = Pause::kFailed};
@@ -298,7 +302,8 @@ void ReadStage::AddRows(CommandRows& rows, std::size_t i) const {
 // The reader's many threads only load rows, because each command that runs may take a whole budget.
 void ReadStage::OnMiss() {
   ParallelReader* const reader = env().ports.store->ReaderIfDiskBound();
-  const bool has_keys = answers_[open_[next_].index].spec->keys.first != 0;
+  const KeyPositions& keys = answers_[open_[next_].index].spec->keys;
+  const bool has_keys = keys.first != 0 || keys.count_at != 0;
   if (reader == nullptr || !has_keys || std::exchange(has_read_ahead_, true)) {
     return ContinueOnPool();
   }

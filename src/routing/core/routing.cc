@@ -142,9 +142,4 @@ void Routing::ProposeSystemCommand(const std::shared_ptr<ShardGroup>& group, std
       [done = std::move(done)](const ForwardReply& reply) mutable { done(SystemResultOf(reply)); });
 }
 
-std::optional<Reply> Routing::BusyReply() const {
-  if (const auto remote = remote_scripts.FindBusy()) return ScriptBusy(remote->kind);
-  return clients.BusyReply();
-}
-
 }  // namespace seshat

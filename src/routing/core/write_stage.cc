@@ -333,7 +333,7 @@ void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
   FollowHint(env().options.node, refusal->leader);
 }
 
-ForwardRequest WriteStage::BeginForward(NodeId leader) {
+ForwardRequest WriteStage::BeginForward(NodeId /*leader*/) {
   is_in_flight_ = true;
   forwarded_at_ = env().Now();
   ForwardRequest request{.group = group(),
@@ -344,14 +344,11 @@ ForwardRequest WriteStage::BeginForward(NodeId leader) {
   if (trace().IsSet()) request.trace = PartOf(trace(), RequestPart::kForward, ++forwards_);
   request.commands.reserve(open_.size());
   for (const Open& open : open_) request.commands.push_back(open.command);
-  has_forwarded_scripts_ = std::ranges::any_of(open_, &Open::runs_scripts);
-  if (has_forwarded_scripts_) routing().remote_scripts.OnSent(leader, forwarded_at_);
   return request;
 }
 
-void WriteStage::EndForward(NodeId leader) {
+void WriteStage::EndForward(NodeId /*leader*/) {
   is_in_flight_ = false;
-  if (has_forwarded_scripts_) routing().remote_scripts.OnAnswered(leader, forwarded_at_);
   clients().metrics.RecordForward(env().Now() - forwarded_at_);
   // Also where it comes too late for the client: the leader's spans are below this one.
   TracePart(env(), trace(), RequestPart::kForward, "forward", forwarded_at_, forwards_);
@@ -371,7 +368,6 @@ void WriteStage::OnForwarded(NodeId leader, ForwardReply reply) {
   }
   clients().ReportScriptCalls(reply.script_calls, client(), script_effects_);
   last_change_ = reply.last_change;
-  if (has_forwarded_scripts_) routing().remote_scripts.OnRan(leader);
   // What the leader did not take is the end of the batch: it goes next.
   const Error why(ErrorCode::kResourceExhausted, std::move(reply.message));
   std::vector<Open> still_open;
@@ -523,6 +519,11 @@ void WriteStage::OnAnswered(const Open& open, bool keeps_number) {
   Stage::Answer& answer = answers_[open.index];
   const bool was_turned_away = answer.reply.turned_away.has_value();
   reply_bytes_ += answer.ReplyBytes();
+  if (answer.reply.turned_away == TurnedAway::kNoRoom && RoomNeededBy(answer.reply) == 0 &&
+      client() != nullptr) {
+    client()->reply_room.OnShareUsed(open.index);
+    had_shortage_ = true;
+  }
   // The commands behind a refused one are sent again like those that have found no room.
   if (has_refused_reply_ && was_turned_away) answer.Replace(ReplyOf(TurnedAway::kNoRoom));
   if (const std::size_t needed = RoomNeededBy(answer.reply); needed > 0) OnShortage(open, needed);

@@ -291,7 +291,8 @@ Result<RoundOutcome> ScriptRunner::Run(const std::vector<RoundCommand>& commands
                                                              .random_seed = random_.Next(),
                                                              .is_early = is_early}));
     SetRound(round.get());
-    std::optional<std::vector<CommandOutcome>> outcomes = RunAll(commands, stopped);
+    const TimeSlice slice(*env_.ports.clock);
+    std::optional<std::vector<CommandOutcome>> outcomes = RunAll(commands, slice, stopped);
     round_ = nullptr;
     if (failure_) return std::unexpected(*std::exchange(failure_, std::nullopt));
     // The reply of a stopped run depends on reads that the next attempt would not record.
@@ -299,7 +300,8 @@ Result<RoundOutcome> ScriptRunner::Run(const std::vector<RoundCommand>& commands
     if (!outcomes) continue;
     return RoundOutcome{.commands = *std::move(outcomes),
                         .finished = round->Encode(),
-                        .is_read = IsLinearizableRead(*round, group, replica)};
+                        .is_read = IsLinearizableRead(*round, group, replica),
+                        .has_used_slice = slice.IsUsed()};
   }
 }
 
@@ -315,7 +317,7 @@ bool ScriptRunner::IsLinearizableRead(const ScriptRound& round, GroupId group,
 }
 
 std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
-    const std::vector<RoundCommand>& commands, Replies& stopped) {
+    const std::vector<RoundCommand>& commands, const TimeSlice& slice, Replies& stopped) {
   std::vector<CommandOutcome> outcomes;
   outcomes.reserve(commands.size());
   DataCommand command;
@@ -325,6 +327,8 @@ std::optional<std::vector<CommandOutcome>> ScriptRunner::RunAll(
                          [&](CommandRows& rows, std::size_t at) { rows.Add(commands[at].bytes); });
   for (; i < commands.size(); ++i) {
     if (round_bytes + round_->changed_bytes() > kRoundBytesTarget) break;
+    // A command that was stopped would run again in the next round.
+    if (i > 0 && stopped.lower_bound(i) == stopped.end() && slice.IsUsed()) break;
     const Status decoded = DecodeDataCommand(commands[i].bytes, command);
     SESHAT_CHECK_MSG(decoded, "it was checked when it came");
     const CommandOrigin origin = command.origin;

@@ -227,18 +227,6 @@ TEST_F(ScriptsTest, WhatIsPublishedLeavesWhenItIsApplied) {
   EXPECT_EQ(listener.Received(), "*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$5\r\nhello\r\n");
 }
 
-TEST_F(ScriptsTest, ATransactionInWhichACommandWasRefusedDoesNotRunInHalf) {
-  RunningScript& script = node_.service().subsystems().clients.running_script;
-  client_.Pipeline({{"CONFIG", "SET", "busy-reply-threshold", "10"}, {"MULTI"}, {"INCR", "k"}});
-  script.Begin(ScriptKind::kScript, "sha1", {}, {}, node_.loop.Now());
-  node_.loop.Advance(std::chrono::milliseconds(20));
-  EXPECT_THAT(client_.Run({"INCR", "k"}), StartsWith("-BUSY "));
-  script.End();
-
-  EXPECT_THAT(client_.Run({"EXEC"}), StartsWith("-EXECABORT "));
-  EXPECT_EQ(client_.Run({"EXISTS", "k"}), ":0\r\n");
-}
-
 TEST_F(ScriptsTest, NothingToKillIsAnError) {
   EXPECT_EQ(client_.Run({"SCRIPT", "KILL"}), "");
   while (!node_.transport.calls.empty()) {

@@ -67,12 +67,6 @@ std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Argume
       return env.Cluster()->IsBootstrapped() ? std::move(known).error() : NoStateReply(env);
     }
   }
-  if (!Has(spec.flags, CommandFlag::kAllowBusy)) {
-    if (std::optional<Reply> busy = session.node->routing->BusyReply()) {
-      multi.Break();
-      return busy;
-    }
-  }
   if (std::optional<Reply> denial = DenialOf(session, spec, arguments)) {
     return Reject(session, &spec, *std::move(denial));
   }
@@ -97,9 +91,6 @@ std::optional<Reply> RefusalOf(Session& session, const CommandSpec& spec, Argume
 }
 
 std::optional<Reply> RefusalOfQueued(const Session& session) {
-  if (const std::optional<Reply> busy = session.node->routing->BusyReply()) {
-    return ExecAborted(*busy);
-  }
   const auto grows = [](const QueuedCommand& queued) {
     return Has(queued.spec->flags, CommandFlag::kDenyOom);
   };

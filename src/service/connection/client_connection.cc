@@ -18,6 +18,9 @@ namespace {
 
 // A shard without a leader must not hold up a shutdown.
 constexpr Duration kLeaveQueueTimeout = std::chrono::seconds(2);
+// Then the other connections of the thread get their turn. A socket may hand over dozens of batches
+// at once, so this is well below kTimeSlice.
+constexpr Duration kTurnTimeMax = std::chrono::milliseconds(2);
 
 // A socket hands over a long pipeline in several batches within one turn. If it begins with writes,
 // they wait for the end of that turn, or the other batches would need a round of their own.
@@ -163,6 +166,10 @@ std::size_t ClientConnection::TakeAll(std::span<const Arguments> requests) {
          Take(requests[taken], requests.subspan(taken + 1), accesses)) {
     ++taken;
     audit_.OnTaken();
+    if (taken < requests.size() && IsIdle() && taken_at_ - dispatcher_.now() >= kTurnTimeMax) {
+      session_.inbox->Put(ClientOrder::kGoOn);
+      break;
+    }
   }
   if (taken < requests.size()) audit_.OnPostponed();
   accesses.Store();

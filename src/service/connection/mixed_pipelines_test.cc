@@ -163,8 +163,8 @@ TEST_F(MixedPipelinesTest, FewCommandsEndARound) {
       "acl|deluser acl|setuser auth bgsave blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax "
       "bzpopmin client|caching client|idempotency client|kill client|list client|pause "
       "client|pipeline-order client|reply client|tracking client|unblock client|unpause "
-      "cluster|failover cluster|slot-stats config|rewrite config|set debug "
-      "function|kill hello migrate monitor object|encoding object|freq object|idletime psubscribe "
+      "cluster|failover cluster|slot-stats config|rewrite config|set debug function|kill "
+      "function|stats hello migrate monitor object|encoding object|freq object|idletime psubscribe "
       "pubsub|channels pubsub|numpat pubsub|numsub pubsub|shardchannels pubsub|shardnumsub "
       "punsubscribe quit reset save script|exists script|kill sentinel|failover shutdown "
       "ssubscribe subscribe sunsubscribe sync unsubscribe wait waitaof watch ");

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "handlers/node_commands.h"
+#include "seshat/cross_shard/routing_stage.h"
 
 namespace seshat {
 namespace {
@@ -59,19 +60,28 @@ bool DeclaresNoWrites(Arguments arguments) {
 }
 
 // FUNCTION STATS must not wait behind the script that it is about.
-std::optional<Reply> StatisticsWhileBusy(Session& session, Arguments /*arguments*/) {
-  const Subsystems& node = *session.node;
-  if (const auto remote = node.routing->remote_scripts.FindBusy()) return ScriptStatistics(*remote);
-  const auto local = node.clients.running_script.Describe(node.env.Now());
-  if (!local || local->duration < node.env.settings.BusyThreshold()) return std::nullopt;
-  return ScriptStatistics(*local);
+Future<Reply> ServeFunctionStats(const AsyncCall& call) {
+  const Environment& env = call.calls.env();
+  std::vector<Future<std::optional<NodeAnswer>>> answers;
+  const std::shared_ptr<const ClusterState> cluster = env.Cluster();
+  for (const ClusterMember& member : cluster->members) {
+    call.calls.routing().Ask(member.id, {.wants_script = true},
+                             call.calls.lane().Bind(PromiseOf(answers.emplace_back())));
+  }
+  for (const auto& future : answers) {
+    const std::optional<NodeAnswer> answer = co_await future;
+    if (answer && answer->script && answer->script->duration >= env.settings.BusyThreshold()) {
+      co_return ScriptStatistics(*answer->script);
+    }
+  }
+  co_return co_await RouteCommand(call.calls, call.client, 0, call.command.arguments.view());
 }
 
 // 1 if it has killed one, BUSY if the node is busy with the other kind, else 0.
 template <ScriptKind kKind>
 Reply KillOnNode(Routing& routing, Arguments /*arguments*/) {
   if (routing.clients.running_script.Kill(kKind)) return Reply::Integer(1);
-  const std::optional<Reply> busy = routing.BusyReply();
+  const std::optional<Reply> busy = routing.clients.BusyReply();
   return busy && *busy != ScriptBusy(kKind) ? *busy : Reply::Integer(0);
 }
 
@@ -121,8 +131,8 @@ std::span<const CommandSpec> ScriptCommands() {
       RunnerRow("function|list", -2, {}, &Runner::ListLibraries),
       RunnerRow("function|load", -3, kGrows, &Runner::LoadLibrary),
       RunnerRow("function|restore", -3, kGrows | CommandFlag::kAudited, &Runner::RestoreLibraries),
-      RunnerRow("function|stats", 2, CommandFlag::kAllowBusy, &Runner::CountFunctions,
-                {.answer_locally = StatisticsWhileBusy}),
+      RunnerRow("function|stats", 2, CommandFlag::kAllowBusy | CommandFlag::kAlone,
+                &Runner::CountFunctions, {.serve_async = ServeFunctionStats}),
   };
   static constexpr CommandSpec kScript[] = {
       NodeCommand("script|debug", 3, CommandFlag::kNoScript, kScripting, RefuseDebugger),

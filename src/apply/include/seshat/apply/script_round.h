@@ -39,11 +39,13 @@ enum class TextKind { kScript, kLibrary, kUser };
 
 // A blocking command on gathered rows has found nothing.
 struct NothingYet {
-  std::string command = {};     // what runs when one of its keys has changed
-  std::int64_t timeout_ms = 0;  // 0: for ever
-  std::string signature = {};   // equal for commands that wait for the same thing
+  std::string command = {};                        // what runs when one of its keys has changed
+  std::int64_t timeout_ms = 0;                     // 0: for ever
+  std::string signature = {};                      // WaitSignatureOf, for nodes of release 1.0
   std::map<std::string, Revision> revisions = {};  // of its keys, by row key; 0: absent
 
+  // By row key: a name that is equal for the commands that wait for the same thing of that key.
+  std::map<std::string, std::string> Lines() const;
   // It travels to the client's node in the place of a reply.
   Reply Encode() const;
   static std::optional<NothingYet> Decode(const Reply& reply);
@@ -130,7 +132,7 @@ class ScriptRound {
   // --- On gathered rows.
 
   // Before each run. Runs with equal arguments make up the same keys from time and random numbers.
-  void BeginGathered(UnixMillis now, std::uint64_t seed, std::uint64_t budget_bytes);
+  void BeginGathered(UnixMillis now, std::uint64_t seed, const CommandBudget& budget);
   // In the place of Run, for a blocking command whose client can wait. It may give NothingYet.
   Result<Reply> RunOrWait(const DataCommand& command);
   // As GatheredRows::CheckReads. In one shard it only abandons an early round, so that no long

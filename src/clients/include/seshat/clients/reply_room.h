@@ -25,13 +25,15 @@ class ReplyRoom {
   // True: the last stage was cut short, so the next one must wait for this room. Otherwise the room
   // is a guess, which nobody waits for.
   bool is_needed() const { return is_needed_; }
-  // Commands beyond the room would go through the log only to be turned away.
-  std::size_t commands_max() const { return commands_max_; }
+  // Commands beyond the room, or beyond the stage's share of work, would go through the log only to
+  // be turned away.
+  std::size_t commands_max() const { return std::min(commands_max_, commands_in_share_); }
 
   // All replies of a stage have fit, and have taken `used` bytes.
   void OnFit(std::size_t used) {
     is_needed_ = false;
     commands_max_ = std::min(2 * commands_max_, kCommandsMax);
+    commands_in_share_ = std::min(commands_in_share_ + 1 + (commands_in_share_ / 4), kCommandsMax);
     if (used > bytes_ / 2) return;
     const std::size_t shrunk = bytes_ > kStageReplyBytesTarget ? bytes_ / 2 : bytes_ - bytes_ / 8;
     bytes_ = std::max(shrunk, kDefaultReplyRoom);
@@ -49,9 +51,15 @@ class ReplyRoom {
     commands_max_ = std::clamp(2 * expected, kCommandsMin, kCommandsMax);
   }
 
+  // The shard has ended a stage after `answered` commands, because of their work (kStageWorkMax).
+  void OnShareUsed(std::size_t answered) {
+    commands_in_share_ = std::max<std::size_t>(answered, 1);
+  }
+
  private:
   std::size_t bytes_ = kDefaultReplyRoom;
   std::size_t commands_max_ = kCommandsMax;
+  std::size_t commands_in_share_ = kCommandsMax;
   bool is_needed_ = false;
 };
 

@@ -132,7 +132,7 @@ enum class Merge {
   kKeyCount,     // the number of keys in all shards
   kConcatenate,  // the items of all replies
   kPickOne,      // one reply, weighted by the number of keys in each shard
-  kSortByKey,    // the items, sorted by key and cut at LIMIT; all shards are locked meanwhile
+  kSortByKey,    // the items, sorted by key and cut at LIMIT or NAMES
   kPerKey,       // each shard gets its own keys, and the items return to the order of the keys
 };
 

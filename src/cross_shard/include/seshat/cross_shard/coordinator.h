@@ -36,6 +36,7 @@ class Coordinator final : public CommandCoordinator,
     MonotonicTime held_until;
     bool awaits_delivery = false;
     bool has_scripts = false;
+    bool is_slow = false;                       // it has outlasted a batch
     std::vector<CommandOutcome> outcomes = {};  // of its first commands
     std::size_t reply_bytes = 0;
     std::size_t in_batch = 0;  // so many of its next commands
@@ -50,7 +51,7 @@ class Coordinator final : public CommandCoordinator,
   bool Admit(const Request& request, BatchCommand& command) const;
   Future<CallStatus> RunBatch(std::vector<BatchCommand*> commands);
   // The first `count` commands of the batch have outcomes. Returns the requests that are complete,
-  // but await the delivery.
+  // but await the delivery. One that the batch has cut off goes to the end of the queue.
   Requests TakeOutcomes(std::size_t count);
   // The decision is delivered.
   void Forget(const TransactionId& decision);

@@ -47,6 +47,8 @@ class RoutingStage final : public Stage {
   struct PlaceInLine {
     WaitLines::iterator line;
     std::list<Stage*>::iterator place;
+    Revision revision = {};   // of the key, at the last attempt
+    bool is_watched = false;  // since then
   };
 
   void Start() override { TakeNext(); }
@@ -69,9 +71,10 @@ class RoutingStage final : public Stage {
   void Conclude(Answer answer);
 
   void OnNothingYet(const NothingYet& nothing);
-  // The next command in the line takes over. In a burst two more are tried at once, so that their
+  // The next command in each line takes over. In a burst two more are tried at once, so that their
   // number doubles with each batch until one finds nothing.
-  void LeaveLine();
+  void LeaveLines();
+  // Watches the keys in whose lines it is the first.
   void AwaitChanges();
   void TryAgain(bool is_in_burst);
   void AwaitChange(GroupId group, std::vector<std::string> arguments);
@@ -88,12 +91,11 @@ class RoutingStage final : public Stage {
 
   // Of a blocking command on several shards.
   std::optional<MonotonicTime> waits_until_;
-  std::optional<Reply> end_of_waiting_;  // its reply, as soon as no attempt is under way
-  bool is_waiting_ = false;              // for a change of its keys
-  std::uint64_t waits_ = 0;              // answers to earlier ones are ignored
-  std::optional<PlaceInLine> in_line_;
-  std::optional<MonotonicTime> took_over_at_;            // of the line, during this wait
-  std::map<GroupId, std::vector<std::string>> awaited_;  // the calls that watch its keys
+  std::optional<Reply> end_of_waiting_;        // its reply, as soon as no attempt is under way
+  bool is_waiting_ = false;                    // for a change of its keys
+  std::uint64_t waits_ = 0;                    // answers to earlier ones are ignored
+  std::map<std::string, PlaceInLine> lines_;   // by row key
+  std::optional<MonotonicTime> took_over_at_;  // of a line, during this wait
 };
 
 // Runs a valid command that does not block, as a part of another command of `client`.

@@ -122,6 +122,7 @@ struct AppliedState {
   std::uint64_t command_bytes_max = 0;            // see EntryRules
   // Not 0 while the entry after `index` is written in parts: so many of its commands are applied.
   std::uint32_t next_entry_commands = 0;
+  std::uint64_t stage_work = 0;  // CommandBudget::work of the last stage's commands so far
   // Wall time minus stamp. Stored times are stamps, and clients see wall time.
   std::int64_t clock_offset_ms = 0;
   std::uint64_t clock_correction = 0;  // the number of the last one that began here

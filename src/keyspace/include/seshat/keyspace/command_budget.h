@@ -11,12 +11,17 @@
 #include <cstdint>
 #include <functional>
 
+#include "seshat/base/ids.h"
 #include "seshat/resp/reply.h"
 
 namespace seshat {
 
 // What an element of a reply or of a temporary collection counts in addition to its bytes.
 inline constexpr std::size_t kElementOverheadBytes = 96;
+
+// The work after which a shard turns away the rest of a stage, so that other clients get their
+// turn. Part of feature level 5. Source: docs/design.md#fair-shares.
+inline constexpr std::uint64_t kStageWorkMax = 250'000;
 
 // The memory of a reply, as a budget counts it.
 std::size_t MemoryOf(const Reply& reply);
@@ -33,15 +38,25 @@ class CommandBudget {
   static constexpr std::uint64_t kBytesPerStep = 256;
   static constexpr std::uint64_t kJsonStepsMax = 50'000'000;  // if the budget is limited
 
+  // About 30 s, the default timeout of a request.
+  static constexpr std::uint64_t kStepsMax = 300'000'000;
+  static constexpr std::uint64_t kPatternStepsMax = 10'000'000;
+
   CommandBudget() = default;  // unlimited
-  // `bytes_max` 0 means unlimited. `on_large`, if set, is called whenever the command asks for
-  // memory beyond a sixteenth of the budget; it may block.
-  explicit CommandBudget(std::uint64_t bytes_max, const std::function<void()>* on_large = nullptr);
+  CommandBudget(std::uint64_t bytes_max, std::uint64_t steps_max)
+      : bytes_max_(bytes_max), large_bytes_(bytes_max / 16), steps_max_(steps_max) {}
+  // The budget of a client's command. `bytes_max` 0 means unlimited. `on_large`, if set, is called
+  // whenever the command asks for memory beyond a sixteenth of the budget; it may block.
+  static CommandBudget AtLevel(FeatureLevel level, std::uint64_t bytes_max,
+                               const std::function<void()>* on_large = nullptr);
 
   bool is_limited() const { return bytes_max_ != UINT64_MAX; }
   std::uint64_t bytes() const { return bytes_; }
   std::uint64_t steps() const { return steps_; }
   std::uint64_t steps_left() const { return steps_max_ - steps_; }
+  std::uint64_t pattern_steps_left() const { return pattern_steps_left_; }
+  // The steps, and those that it takes to copy the rows that the command holds.
+  std::uint64_t work() const { return steps_ + (bytes_ / kBytesPerStep); }
 
   // Throws OverBudget unless `bytes` more would fit.
   void Require(std::uint64_t bytes) const {
@@ -53,20 +68,23 @@ class CommandBudget {
     bytes_ += bytes;
   }
   void Release(std::uint64_t bytes) { bytes_ -= std::min(bytes, bytes_); }
-  // Throws OverBudget.
+  // Throws OverBudget, or NotInMemory after KeepBrief.
   void Step(std::uint64_t steps = 1) {
     if (steps > steps_left()) ThrowTooLong();
     steps_ += steps;
   }
   void StepOver(std::uint64_t bytes) { Step(1 + (bytes / kBytesPerStep)); }
   // Steps of JSON commands, which also have a lower limit of their own: a short path on a small
-  // document can ask for any number. Throws OverBudget, or NotInMemory after KeepBrief.
+  // document can ask for any number. Throws as Step.
   void StepInJson(std::uint64_t steps);
-  // For a read on a thread that serves other clients: long JSON work must move to another thread.
-  void KeepBrief() { is_brief_ = true; }
-  // Gives back all that was used since `earlier`, except towards the limit of JSON.
+  // Likewise for matching a pattern. Only the steps beyond `linear_steps` count for that limit.
+  void StepInPattern(std::uint64_t steps, std::uint64_t linear_steps);
+  // For a read on a thread that serves other clients: a long one must move to another thread.
+  void KeepBrief();
+  // Gives back all that was used since `earlier`, except towards the limits of JSON and patterns.
   void RewindTo(CommandBudget earlier) {
     earlier.json_steps_ = json_steps_;
+    earlier.pattern_steps_left_ = pattern_steps_left_;
     *this = earlier;
   }
 
@@ -81,6 +99,7 @@ class CommandBudget {
   std::uint64_t bytes_ = 0;
   std::uint64_t steps_ = 0;
   std::uint64_t json_steps_ = 0;
+  std::uint64_t pattern_steps_left_ = std::uint64_t{1} << 56;
   bool is_brief_ = false;
 };
 

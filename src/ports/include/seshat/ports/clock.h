@@ -14,6 +14,8 @@ class Clock {
   virtual MonotonicTime Now() const = 0;
   // The wall clock: may jump either way. Only for stamping proposals and for display.
   virtual UnixMillis WallNow() const = 0;
+  // The CPU time of the calling thread. It costs a system call. A simulated thread is always busy.
+  virtual Duration ThreadCpuTime() const { return Now().since_boot; }
 };
 
 }  // namespace seshat

@@ -28,7 +28,7 @@ enum class TurnedAway : std::uint8_t {
   kBehind,       // the command before it was turned away
   kNotYet,       // a read has waited for a while for a lock or a change
   kOverBound,    // a bounded read has to run outside the log
-  kNoRoom,       // its reply does not fit into the room that its node has reserved
+  kNoRoom,       // its stage has no room for its reply, or has used its share of work or time
 };
 
 // A tree of RESP3 values; the encoder degrades it for RESP2 as Redis does.

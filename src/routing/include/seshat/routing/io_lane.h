@@ -27,8 +27,8 @@ class LeaderClient;
 class Stage;
 class Broadcaster;
 
-// Blocking commands across shards, by what they wait for (NothingYet::signature), in order of
-// arrival. Only the first of each line watches the keys.
+// Blocking commands across shards, by what they wait for (NothingYet::Lines), in order of
+// arrival. A command is in one line for each of its keys, and only the first of a line watches it.
 using WaitLines = std::map<std::string, std::list<Stage*>>;
 
 // Threads: owned by its executor, except Push (thread-safe).

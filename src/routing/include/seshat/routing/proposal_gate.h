@@ -6,6 +6,9 @@
 // Everything goes through here, expiry too: a write that overtook such a round would make it run
 // again.
 //
+// A round ends with its time slice, so the clients of a shard, and the shards of a node, take
+// turns.
+//
 // Before that, clients' writes wait in order of arrival while too many are in flight.
 #pragma once
 
@@ -41,6 +44,7 @@ struct RoundOutcome {
   std::vector<CommandOutcome> commands;  // what each comes to, once `finished` is applied
   std::string finished;                  // for the log
   bool is_read = false;  // it has changed nothing, and was linearizable without the log
+  bool has_used_slice = false;
 };
 // As ScriptRunner::Run.
 using RunScripts =
@@ -65,10 +69,10 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
         lease_(std::move(lease)) {}
 
   // As ProposeBatch. `deadline` is the client's. Commands are not applied, with kResourceExhausted,
-  // if they still wait at its QueueDeadline or HoldDeadline, or a script on this node is busy (the
-  // message is BUSY). `may_skip_log`: scripts that write nothing are answered as reads, and their
-  // replies not kept. Pre: then no earlier copy of the commands can still run; it might write after
-  // the reply.
+  // if they still wait at its QueueDeadline or HoldDeadline, or wait for a script that is busy
+  // (the message is BUSY). `may_skip_log`: scripts that write nothing are answered as reads, and
+  // their replies not kept. Pre: then no earlier copy of the commands can still run; it might write
+  // after the reply.
   void Propose(std::vector<std::string> commands, const TraceContext& trace, MonotonicTime deadline,
                Done done, bool may_skip_log = false) SESHAT_EXCLUDES(mutex_);
   // A command of the leader itself. Only scripts of this shard delay it.
@@ -93,6 +97,7 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
     MonotonicTime held_until;
     bool may_skip_log = false;
     bool has_scripts = false;
+    bool is_slow = false;                           // it has outlasted a round
     bool is_statistics = false;                     // FUNCTION STATS alone
     std::vector<CommandOutcome> outcomes = {};      // of its first commands, from earlier rounds
     std::size_t reply_bytes = 0;                    // of `outcomes`, for DropIfOverLimit
@@ -106,6 +111,7 @@ class ProposalGate : public std::enable_shared_from_this<ProposalGate> {
   enum class Phase {
     kOpen,
     kWaiting,  // scripts wait for the previous round, and for all writes if MustDrain
+    kPosted,   // they wait for their thread
     kRunning,
   };
   // Of one round: they are one entry of the log.

@@ -4,7 +4,8 @@
 //
 // One permit serves them all. They are executed in order, so a connection never sees time go back.
 // A reply that the memory account has no room for is dropped, and read again when there is room.
-// The stage ends once its replies are large, and turns the remaining reads away (kNoRoom).
+// The stage ends once its replies are large or its time slice is used, and turns the remaining
+// reads away (kNoRoom). They are thus dropped if the client has left.
 #pragma once
 
 #include <cstddef>
@@ -107,7 +108,7 @@ class ReadStage final : public Stage, private LeaderClient {
 
   // For the replies of a forwarded request; 0: there is no limit.
   std::size_t ForwardedRoom() const;
-  Result<ReadOutcome> ExecuteNext(const ReadableRows& rows);
+  Result<ReadOutcome> ExecuteNext(const ReadableRows& rows, bool is_slice_used);
   // False: the reply must be dropped, and the stage retried.
   bool AdmitReply(std::size_t bytes);
   // False: there is no room yet for the reply that was dropped.

@@ -22,7 +22,6 @@
 #include "seshat/routing/open_transactions.h"
 #include "seshat/routing/peer_messages.h"
 #include "seshat/routing/pinned_views.h"
-#include "seshat/routing/remote_scripts.h"
 #include "seshat/routing/router.h"
 #include "seshat/routing/subscriber_directory.h"
 
@@ -132,9 +131,6 @@ struct Routing : std::enable_shared_from_this<Routing> {
   void ProposeSystemCommand(const std::shared_ptr<ShardGroup>& group, std::string command,
                             UniqueFunction<void(Result<Reply>)> done) const;
 
-  // BUSY, while a script keeps this node busy, or a leader to which this node has forwarded one.
-  std::optional<Reply> BusyReply() const;
-
   Environment& env;
   LocalClients& clients;
 
@@ -153,7 +149,6 @@ struct Routing : std::enable_shared_from_this<Routing> {
   MissedMessages missed_messages{env, clients};
   PinnedViews pinned_views;
   MessageCopies message_copies{clients.subscriptions};
-  RemoteScripts remote_scripts{*this};
   OpenTransactions transactions{env.options.node, env.options.first_session};
   AbsentNodes absent_nodes{env};
   PeerWindows windows{env.options.forward_bytes_max};

@@ -18,6 +18,7 @@
 #include "seshat/apply/script_round.h"
 #include "seshat/base/random.h"
 #include "seshat/clients/local_clients.h"
+#include "seshat/ports/time_slice.h"
 #include "seshat/replica/command_waiter.h"
 #include "seshat/replica/shard_group.h"
 #include "seshat/routing/library_cache.h"
@@ -49,10 +50,9 @@ class ScriptRunner {
         lease_(std::move(lease)),
         random_(env.options.first_session) {}
 
-  // Runs encoded commands one after the other. Ends early once the round is large: the commands
-  // without an outcome are for the next round.
-  // Pre: `replica` leads, and has applied all earlier rounds; unless `is_early`, all proposals.
-  // Errors: the store's; the node must stop.
+  // Runs encoded commands one after the other. Ends early once the round is large or long: the
+  // commands without an outcome are for the next round. Pre: `replica` leads, and has applied all
+  // earlier rounds; unless `is_early`, all proposals. Errors: the store's; the node must stop.
   Result<RoundOutcome> Run(const std::vector<RoundCommand>& commands, bool is_early, GroupId group,
                            const ShardGroup& replica, const ReplicatedLimits& limits);
   // For a batch on gathered rows: the round that RunGathered uses, until it is set to null.
@@ -109,7 +109,7 @@ class ScriptRunner {
   // Nothing: the round has failed or is abandoned, or one of them was stopped after it had written.
   // That one is in `stopped` then, and all has to run anew without it.
   std::optional<std::vector<CommandOutcome>> RunAll(const std::vector<RoundCommand>& commands,
-                                                    Replies& stopped);
+                                                    const TimeSlice& slice, Replies& stopped);
   bool IsLinearizableRead(const ScriptRound& round, GroupId group, const ShardGroup& replica) const;
   CommandOutcome WithCalls(const CommandOrigin& origin, Reply reply);
   Reply RunCommand(const DataCommand& command, std::string_view bytes);

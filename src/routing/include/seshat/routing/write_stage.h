@@ -154,7 +154,6 @@ class WriteStage final : public Stage, private LeaderClient {
   int bundles_left_ = 3;       // that it may still join
   bool may_join_traffic_ = false;
   bool is_bundled_ = false;
-  bool has_forwarded_scripts_ = false;
   bool awaits_delivery_ = false;
   bool runs_scripts_ = false;
   ScriptEffects script_effects_;

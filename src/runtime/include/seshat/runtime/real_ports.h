@@ -20,6 +20,7 @@ class SystemClock final : public Clock {
  public:
   MonotonicTime Now() const override;
   UnixMillis WallNow() const override;
+  Duration ThreadCpuTime() const override;
 };
 
 // The kernel's generator: good for secrets.
