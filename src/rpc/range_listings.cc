@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "seshat/base/big_endian.h"
+#include "seshat/base/hmac.h"
 
 namespace seshat {
 namespace {
@@ -57,9 +58,10 @@ bool RangeListings::HasRoom() const {
 }
 
 std::uint64_t RangeListings::Add(std::shared_ptr<const RangeListing> listing) {
+  const std::uint64_t id = ReadBigEndian64(UnpredictableBytes(sizeof id));
   const MutexLock lock(mutex_);
-  entries_[++last_id_] = {std::move(listing)};
-  return last_id_;
+  entries_[id] = {std::move(listing)};
+  return id;
 }
 
 std::shared_ptr<const RangeListing> RangeListings::Find(std::uint64_t id) {

@@ -59,11 +59,9 @@ class RangeListing {
 // Threads: thread-safe.
 class RangeListings {
  public:
-  // `seed` differs between nodes and starts, so that no token finds the listing of another walk.
-  explicit RangeListings(std::uint64_t seed) : last_id_(seed) {}
-
   // False: a walk has to do without a listing. Evicting one would make the walks take turns at it.
   bool HasRoom() const SESHAT_EXCLUDES(mutex_);
+  // The id is random, so that no caller can guess the listing of another user.
   std::uint64_t Add(std::shared_ptr<const RangeListing> listing) SESHAT_EXCLUDES(mutex_);
   // Null: there is none.
   std::shared_ptr<const RangeListing> Find(std::uint64_t id) SESHAT_EXCLUDES(mutex_);
@@ -78,7 +76,6 @@ class RangeListings {
   };
 
   mutable Mutex mutex_;
-  std::uint64_t last_id_ SESHAT_GUARDED_BY(mutex_);
   std::map<std::uint64_t, Entry> entries_ SESHAT_GUARDED_BY(mutex_);
 };
 

@@ -13,7 +13,6 @@
 #include <chrono>
 #include <future>
 #include <optional>
-#include <random>
 #include <utility>
 #include <vector>
 
@@ -77,7 +76,7 @@ class RpcServer::Impl {
  private:
   const RpcServerOptions options_;
   const RpcServerPorts ports_;
-  RangeListings listings_{std::uint64_t{std::random_device()()} << 32};
+  RangeListings listings_;
   const std::unique_ptr<grpc::Service> key_values_ =
       MakeKeyValueService(ports_.node, ports_.executor, listings_);
   std::atomic<std::uint16_t> port_{0};
