@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "seshat/base/big_endian.h"
-#include "seshat/rdb/crc64.h"
 
 namespace seshat {
 namespace {
@@ -27,7 +26,6 @@ void ThrowRdbFault(std::string reason) {
 std::string_view RdbDecoder::TakeSome(std::uint64_t count) {
   const std::string_view taken = input_.Take(count);
   if (taken.empty()) ThrowRdbFault("truncated");
-  checksum_ = Crc64(checksum_, taken);
   return taken;
 }
 

@@ -27,9 +27,6 @@ class RdbDecoder {
   RdbDecoder(ByteInput& input, std::uint64_t string_bytes_max, RdbVisitor& visitor)
       : input_(input), string_bytes_max_(string_bytes_max), visitor_(visitor) {}
 
-  // Of all bytes read so far.
-  std::uint64_t checksum() const { return checksum_; }
-
   std::uint8_t Byte() { return static_cast<std::uint8_t>(TakeSome(1)[0]); }
   std::string Bytes(std::uint64_t count);
   // Little-endian, with a sign. Pre: 1 <= bytes <= 8.
@@ -50,7 +47,6 @@ class RdbDecoder {
   ByteInput& input_;
   const std::uint64_t string_bytes_max_;
   RdbVisitor& visitor_;
-  std::uint64_t checksum_ = 0;
 };
 
 }  // namespace seshat

@@ -43,15 +43,16 @@ RdbDialect DialectOf(unsigned version) {
 class FileReader {
  public:
   FileReader(ByteInput& input, std::uint64_t element_bytes_max, RdbVisitor& visitor)
-      : in_(input, element_bytes_max, visitor), visitor_(visitor) {}
+      : input_(input), in_(input, element_bytes_max, visitor), visitor_(visitor) {}
 
   void Read() {
+    input_.BeginChecksum();
     ReadHeader();
     for (std::uint8_t code = in_.Byte(); Opcode{code} != Opcode::kEnd; code = in_.Byte()) {
       ReadRecord(code);
     }
     if (version_ < kFirstVersionWithChecksum) return;
-    const std::uint64_t computed = in_.checksum();
+    const std::uint64_t computed = input_.Checksum();
     const auto stored = static_cast<std::uint64_t>(in_.Integer(8));
     if (stored != 0 && stored != computed) ThrowRdbFault("wrong checksum");  // 0: rdbchecksum no
   }
@@ -67,6 +68,7 @@ class FileReader {
     for (; count > 0; --count) in_.Length();
   }
 
+  ByteInput& input_;
   RdbDecoder in_;
   RdbVisitor& visitor_;
   unsigned version_ = 0;

@@ -67,6 +67,19 @@ TEST(RdbReaderTest, AChecksumIsComparedUnlessItIsAbsentOrZero) {
   EXPECT_EQ(Transcribe("REDIS0005\0\1k\1v\377\1\0\0\0\0\0\0\0"s), "wrong checksum at byte 23");
 }
 
+TEST(RdbReaderTest, TheChecksumCoversTheFileInStepsOfAnySize) {
+  std::string file = "REDIS0005\0\3key\5value\377"s;
+  const std::uint64_t checksum = Crc64(0, file);
+  file.append(reinterpret_cast<const char*>(&checksum), sizeof checksum);
+  std::string changed = file;
+  changed[12] = 'E';
+
+  for (std::size_t step = 1; step <= file.size(); ++step) {
+    EXPECT_EQ(Transcribe(file, step), "0/key@0:value\n");
+    EXPECT_THAT(Transcribe(changed, step), StartsWith("wrong checksum"));
+  }
+}
+
 TEST(RdbReaderTest, AnErrorNamesTheKeyAsText) {
   EXPECT_EQ(Transcribe("REDIS0004\100\2\33\""), R"(unknown type 64 at byte 13, in key "\x1b\x22")");
   EXPECT_THAT(Transcribe("REDIS0004\1\1k\1\100\145"), StartsWith("an element of 101 bytes"));
