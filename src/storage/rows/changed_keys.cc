@@ -11,8 +11,9 @@
 namespace seshat {
 namespace {
 
-template <typename Run, typename Range>
-Run Merged(const Run& one, const Range& other) {
+template <typename Run>
+Run Merged(std::span<const typename Run::value_type> one,
+           std::span<const typename Run::value_type> other) {
   Run both;
   both.reserve(one.size() + other.size());
   std::merge(one.begin(), one.end(), other.begin(), other.end(), std::back_inserter(both));
@@ -50,7 +51,7 @@ std::optional<std::uint32_t> ChangedKeys::SortNext(std::uint32_t first, std::uin
   std::sort(run.begin(), run.end());
   std::vector<Run>& runs = sorted_[bucket];
   for (; !runs.empty() && runs.back().size() <= 2 * run.size(); runs.pop_back()) {
-    run = Merged(run, runs.back());
+    run = Merged<Run>(run, runs.back());
   }
   runs.push_back(std::move(run));
   return bucket;
@@ -61,18 +62,25 @@ std::vector<std::string_view> ChangedKeys::List(std::string_view first,
                                                 std::size_t count_max) {
   const std::uint32_t last = end ? Key(*end).bucket() : UINT32_MAX;
   std::vector<std::string_view> keys;
+  keys.reserve(count_max);
   const MutexLock lock(sort_mutex_);
   for (std::uint32_t next = Key(first).bucket(); keys.size() < count_max;) {
     const std::optional<std::uint32_t> bucket = SortNext(next, last);
     if (!bucket) break;
     next = *bucket + 1;
     const std::size_t wanted = count_max - keys.size();
-    Run found;
+    Run merged;
+    std::span<const Key> found;
     for (const Run& run : sorted_[*bucket]) {
       const auto from = std::lower_bound(run.begin(), run.end(), Key(first));
       auto to = from + std::min(run.end() - from, static_cast<std::ptrdiff_t>(wanted));
       if (end) to = std::lower_bound(from, to, Key(*end));
-      found = Merged(found, std::span(from, to));
+      if (from == to) continue;
+      if (found.empty()) {
+        found = std::span(from, to);
+      } else {
+        found = merged = Merged<Run>(found, std::span(from, to));
+      }
     }
     for (std::size_t i = 0; i < std::min(found.size(), wanted); ++i) keys.push_back(found[i].bytes);
   }

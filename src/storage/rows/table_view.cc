@@ -24,9 +24,12 @@ void TableView::ChangeCursor::Fill() {
   std::vector<std::string_view> keys;
   for (const std::shared_ptr<ChangedKeys>& changes : view_.position_.changes) {
     if (changes == nullptr) continue;
-    std::vector<std::string_view> both;
-    std::ranges::set_union(keys, changes->List(first, end_, step_), std::back_inserter(both));
-    keys = std::move(both);
+    std::vector<std::string_view> listed = changes->List(first, end_, step_);
+    if (keys.empty()) {
+      keys = std::move(listed);
+    } else {
+      std::ranges::set_union(std::exchange(keys, {}), listed, std::back_inserter(keys));
+    }
   }
   if (keys.size() >= step_) {
     keys.resize(step_);
