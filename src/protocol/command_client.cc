@@ -12,7 +12,7 @@ std::shared_ptr<CommandClient> CommandClient::Make(RequestHandlerFactory& factor
   // thread.
   return {new CommandClient(factory, executor, std::move(peer)),
           [&executor](CommandClient* client) {
-            executor.Post([owned = std::unique_ptr<CommandClient>(client)] {});
+            executor.Dispatch([owned = std::unique_ptr<CommandClient>(client)] {});
           }};
 }
 
@@ -25,8 +25,9 @@ CommandClient::~CommandClient() {
 
 void CommandClient::Ask(std::vector<Command> commands, Done done) {
   SESHAT_CHECK(!commands.empty());
-  executor_.Post([self = shared_from_this(), commands = std::move(commands),
-                  done = std::move(done)]() mutable { self->Begin(commands, std::move(done)); });
+  executor_.Dispatch(
+      [self = shared_from_this(), commands = std::move(commands),
+       done = std::move(done)]() mutable { self->Begin(commands, std::move(done)); });
 }
 
 void CommandClient::Begin(const std::vector<Command>& commands, Done done) {

@@ -69,6 +69,9 @@ class UnaryCall final : public grpc::ServerUnaryReactor {
   void OnDone() override { delete this; }
 
  private:
+  // Otherwise gRPC wakes another thread for OnDone, which never waits.
+  bool InternalInlineable() override { return true; }
+
   const std::shared_ptr<CommandClient> client_;
 };
 

@@ -18,7 +18,8 @@
 
 namespace seshat {
 
-// Threads: Ask is thread-safe; everything else, and `done`, runs on the executor.
+// Threads: Ask is thread-safe; everything else, and `done`, runs on the executor. If that is idle,
+// they run within Ask (Executor::Dispatch).
 // Lifetime: `factory` and `executor` outlive it, and `executor` runs what this posts to it.
 class CommandClient final : public std::enable_shared_from_this<CommandClient>, private ReplySink {
  public:
