@@ -40,7 +40,9 @@ bool CanTakeOver(const FollowerStatus& follower, const CoreStatus& status) {
 }  // namespace
 
 void LatencyHistory::EndPeriod() {
-  const Duration latency = std::exchange(current_, {}).value();
+  const Duration repeated = std::min(latest(), std::exchange(longest_open_, {}));
+  Duration latency = std::exchange(current_, {}).value();
+  if (latency == Duration(0)) latency = repeated;
   if (latency == Duration(0)) return;
   periods_.push_back(latency);
   if (periods_.size() > kPeriodsMax) periods_.pop_front();
@@ -81,6 +83,7 @@ void FitnessJudge::Update(const FitnessSample& sample, MonotonicTime now) {
   UpdateLinks(sample.links);
   has_synced_ = sample.disk.log_syncs.value() > Duration(0);
   syncs_.Add(sample.disk.log_syncs);
+  if (sample.disk.oldest_open >= options_.latency_min) syncs_.NoteOpen(sample.disk.oldest_open);
   reads_.Add(sample.disk.reads);
   cpu_waits_.Add(sample.cpu_waits);
   if (now >= period_end_) {

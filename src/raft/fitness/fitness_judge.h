@@ -2,6 +2,7 @@
 // lead better. Source: docs/design.md#fitness.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <deque>
 #include <map>
@@ -18,6 +19,9 @@ namespace seshat {
 class LatencyHistory {
  public:
   void Add(const LatencyMean& operations) { current_.Add(operations); }
+  // An operation of any kind has been under way for so long. If none of this kind ends in the
+  // period, the latest figure counts again up to that time: they may be waiting behind it.
+  void NoteOpen(Duration time) { longest_open_ = std::max(longest_open_, time); }
   void EndPeriod();
 
   // The fifth highest; zero before five periods.
@@ -32,6 +36,7 @@ class LatencyHistory {
   Duration latest() const { return periods_.empty() ? Duration(0) : periods_.back(); }
 
   LatencyMean current_;
+  Duration longest_open_{0};
   std::deque<Duration> periods_;
 };
 

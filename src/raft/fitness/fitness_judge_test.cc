@@ -109,6 +109,21 @@ TEST_F(FitnessJudgeTest, SlownessActsOnlyIfItLasts) {
   }
 }
 
+// A sync is longer than a period, or the log waits for the syncs of other files.
+TEST_F(FitnessJudgeTest, PeriodsInWhichNoSlowSyncEndsCountToo) {
+  bool hands_over = false;
+  for (int sync = 0; sync < 3; ++sync) {
+    machines[1].sync = 0ms;
+    machines[1].hangs = true;
+    hands_over |= Pass(600ms);
+    machines[1].sync = 700ms;
+    machines[1].hangs = false;
+    hands_over |= Pass(100ms);
+    EXPECT_EQ(hands_over, sync == 2);
+  }
+  EXPECT_EQ(Of(1), Impairment::kSlowSyncs);
+}
+
 TEST_F(FitnessJudgeTest, WaitingForTheCpuIsNoSlownessOfTheDisk) {
   machines[1].sample.cpu_waits.Add(70ms);
   machines[1].sync = machines[1].read = 200ms;
