@@ -1,6 +1,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <optional>
@@ -206,6 +207,26 @@ TEST_F(SlowNodesTest, FirstSubscriptionsWorkAtOnceAndAreConfirmedAfterTheAnnounc
   EXPECT_THAT(first_.Received(), testing::ContainsRegex("subscribe.*subscribe.*heard"));
   EXPECT_NE(second_.Received(), "");
   EXPECT_NE(second_.Run({"SUBSCRIBE", "d"}), "");
+}
+
+TEST_F(SlowNodesTest, TheCountOfASenderThatHasStoppedIsPassedOnWithinATickOfItsQuietTime) {
+  using std::chrono::milliseconds;
+  for (const std::uint64_t start : {11, 12, 13}) {  // each meets another phase of the notices
+    Tell({NodeId(2), start, 1, false});
+    const ForwardRequest broadcast{.group = kFirstDataGroup,
+                                   .commands = {EncodedCommand({"PUBLISH", "a", "last"})},
+                                   .broadcasts = BroadcastCount{start, 0, {}}};
+    node_.service().OnCall(NodeId(2), EncodePeerRequest(broadcast), [](const std::string&) {});
+
+    node_.loop.Advance(milliseconds(2399));
+
+    ASSERT_FALSE(node_.transport.calls.empty());
+    const PeerRequest last = *DecodePeerRequest(node_.transport.calls.back().request);
+    EXPECT_TRUE(std::ranges::contains(std::get<NodeQuestion>(last).subscribers->broadcasts, start,
+                                      &BroadcastCount::first_session));
+    FailNotices();
+    node_.loop.Advance(milliseconds(401));
+  }
 }
 
 TEST_F(SlowNodesTest, QuitLosesNoHeldReply) {

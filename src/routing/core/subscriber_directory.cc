@@ -12,6 +12,10 @@ namespace seshat {
 namespace {
 
 constexpr Duration kNoticeInterval = std::chrono::seconds(1);
+// While a node has been silent for this long, each tick sends a notice. It may have stopped in the
+// middle of a broadcast, which the others learn from the first notice that passes its count on.
+constexpr Duration kFreshSilenceMin = std::chrono::milliseconds(1500);
+constexpr Duration kFreshSilenceMax = std::chrono::seconds(4);
 // Clients that subscribe and unsubscribe all the time wait for only one announcement.
 constexpr Duration kSubscriberLinger = std::chrono::seconds(2);
 
@@ -80,7 +84,11 @@ void SubscriberDirectory::Tick() {
   {
     MutexLock lock(mutex_);
     if (has_subscribers || untold_ > 0) subscribed_at_ = now;
-    if (now < next_notice_at_) return;
+    const auto has_fallen_silent = [&](const auto& contact) {
+      const Duration silence = now - contact.second.heard_at;
+      return silence > kFreshSilenceMin && silence < kFreshSilenceMax;
+    };
+    if (now < next_notice_at_ && std::ranges::none_of(contacts_, has_fallen_silent)) return;
     next_notice_at_ = now + kNoticeInterval;
     if (now - subscribed_at_ >= kSubscriberLinger) is_announced_ = false;
     question.subscribers = NextNotice();
