@@ -23,7 +23,7 @@ CommandBudget CommandBudget::AtLevel(FeatureLevel level, std::uint64_t bytes_max
 }
 
 void CommandBudget::KeepBrief() {
-  constexpr std::uint64_t kBriefStepsMax = 100'000;
+  constexpr std::uint64_t kBriefStepsMax = 30'000;
   is_brief_ = steps_max_ > kBriefStepsMax;
   steps_max_ = std::min(steps_max_, kBriefStepsMax);
 }

@@ -51,21 +51,8 @@ TreeKey BoundOf(const TreePage& page, std::size_t i) {
 
 }  // namespace
 
-TreePage Place::page(std::size_t depth) const {
-  const std::string_view bytes = path_[depth].row->bytes;
-  return TreePage(depth == 0 ? bytes.substr(HeadSize(bytes)) : bytes);
-}
-
 void Place::Ascend(std::size_t depth) {
   while (path_.size() > depth + 1) path_.pop_back();
-}
-
-std::string_view Place::key() const {
-  return page(path_.size() - 1).KeyOf(path_.back().index).bytes;
-}
-
-std::string_view Place::value() const {
-  return page(path_.size() - 1).ValueOf(path_.back().index);
 }
 
 void Tree::AddRoot(Keyspace& rows, Row& row, Order order) {
@@ -73,7 +60,9 @@ void Tree::AddRoot(Keyspace& rows, Row& row, Order order) {
 }
 
 TreePage Tree::root_page() const {
-  return TreePage(std::string_view(root_.bytes).substr(HeadSize(root_.bytes)));
+  std::string_view bytes = root_.bytes;
+  bytes.remove_prefix(HeadSize(bytes));
+  return TreePage(bytes);
 }
 
 Order Tree::order() const {
@@ -110,7 +99,7 @@ void Tree::EnterChild(Place& place) {
 // The end of a walk is not known, so it reads ahead in proportion to its length so far.
 void Tree::WalkIntoChild(Place& place, Direction direction) {
   constexpr std::size_t kLeavesAheadPerLeaf = 8;
-  const TreePage parent = place.page(place.path_.size() - 1);
+  const TreePage parent = place.last_page();
   if (parent.height() > 1) return EnterChild(place);
   const std::size_t child = place.path_.back().index;
   const bool ascends = direction == Direction::kAscending;
@@ -127,7 +116,7 @@ void Tree::WalkIntoChild(Place& place, Direction direction) {
 template <typename Choose>
 void Tree::Descend(Place& place, const Choose& choose) {
   while (true) {
-    const TreePage page = place.page(place.path_.size() - 1);
+    const TreePage page = place.last_page();
     place.path_.back().index = choose(page);
     place.found_ = place.path_.back().index < page.count();
     if (page.height() == 0) return rows_.budget().StepOver(page.bytes().size());
@@ -175,27 +164,25 @@ std::uint64_t Tree::Rank(const Place& place) const {
   return rank;
 }
 
-void Tree::Next(Place& place) {
-  rows_.budget().Step();
+// Pre: `place` is at the last element of its leaf, or behind it.
+void Tree::NextLeaf(Place& place) {
   std::size_t depth = place.path_.size() - 1;
   const auto is_at_end = [&] { return place.path_[depth].index + 1 >= place.page(depth).count(); };
   while (depth > 0 && is_at_end()) --depth;
   if (is_at_end()) {
-    place.path_.back().index = place.page(place.path_.size() - 1).count();
+    place.path_.back().index = place.last_page().count();
     place.found_ = false;
     return;
   }
   place.Ascend(depth);
   ++place.path_.back().index;
-  place.found_ = true;
-  if (place.page(depth).height() == 0) return;
   WalkIntoChild(place, Direction::kAscending);
   Descend(place, [](const TreePage&) { return std::size_t{0}; });
 }
 
 bool Tree::HaveValueBytes(Place place, std::uint64_t count, std::uint64_t bytes) {
   for (std::uint64_t sum = 0; place.found(); Next(place)) {
-    const TreePage leaf = place.page(place.path_.size() - 1);
+    const TreePage leaf = place.last_page();
     const std::size_t first = place.path_.back().index;
     if (first + count <= leaf.count()) {
       // The values lie in order, so their extent in the leaf bounds their sum.
@@ -290,7 +277,7 @@ void Tree::EraseRange(std::uint64_t begin, std::uint64_t end) {
   while (begin < end) {
     Place place = At(begin);
     if (!place.found()) ThrowCorruption("a collection has fewer elements than it counts");
-    const std::size_t rest = place.page(place.path_.size() - 1).count() - place.path_.back().index;
+    const std::size_t rest = place.last_page().count() - place.path_.back().index;
     const std::uint64_t count = std::min<std::uint64_t>(end - begin, rest);
     Erase(std::move(place), count);
     end -= count;
@@ -330,9 +317,7 @@ bool Tree::RebuildWithout(std::uint64_t begin, std::uint64_t end) {
 
 // An element and those behind it in its page, `count` in all.
 void Tree::Erase(Place place, std::size_t count) {
-  TreePageEditor leaf = EditorOf(place, place.path_.size() - 1);
-  const std::size_t first = place.path_.back().index;
-  for (std::size_t i = first + count; i > first; --i) leaf.Erase(i - 1);
+  EditorOf(place, place.path_.size() - 1).Erase(place.path_.back().index, count);
   AddToCounts(place, std::uint64_t{0} - count);
   Join(place);
 }

@@ -13,16 +13,7 @@ namespace {
 
 static_assert(std::endian::native == std::endian::little);
 
-constexpr std::size_t kHeaderBytes = 4;
 constexpr std::size_t kChildBytes = 16;  // the value of a child
-constexpr std::size_t kLongKey = 255;
-
-template <typename T>
-T ReadNumber(const char* from) {
-  T number;
-  std::memcpy(&number, from, sizeof number);
-  return number;
-}
 
 template <typename T>
 void WriteNumber(char* to, T number) {
@@ -32,24 +23,6 @@ void WriteNumber(char* to, T number) {
 template <typename T>
 void AppendNumber(std::string& to, T number) {
   to.append(reinterpret_cast<const char*>(&number), sizeof number);
-}
-
-[[noreturn]] void ThrowDamaged() {
-  ThrowCorruption("a page of a collection does not decode");
-}
-
-std::size_t KeyBytes(Order order, std::size_t size) {
-  if (order == Order::kPosition) return 0;
-  return size < kLongKey ? 1 + size : 5 + size;
-}
-
-char* WriteKey(char* to, std::string_view key) {
-  *to++ = static_cast<char>(std::min(key.size(), kLongKey));
-  if (key.size() >= kLongKey) {
-    WriteNumber(to, static_cast<std::uint32_t>(key.size()));
-    to += sizeof(std::uint32_t);
-  }
-  return to + key.copy(to, key.size());
 }
 
 }  // namespace
@@ -65,59 +38,21 @@ TreeKey TreeKey::Of(Order order, std::string_view bytes) {
   return key;
 }
 
-TreePage::TreePage(std::string_view bytes) : bytes_(bytes), count_(0) {
-  if (bytes.size() < kHeaderBytes || order() > Order::kHashed) ThrowDamaged();
-  count_ = ReadNumber<std::uint16_t>(bytes.data() + 2);
-  if (bytes.size() < kHeaderBytes + slot_size() * count_) ThrowDamaged();
+void TreePage::ThrowDamaged() {
+  ThrowCorruption("a page of a collection does not decode");
 }
 
 std::string TreePage::Empty(std::size_t height, Order order) {
   return {static_cast<char>(height), static_cast<char>(order), 0, 0};
 }
 
-std::size_t TreePage::End(std::size_t i) const {
-  if (i >= count_) ThrowDamaged();
-  const std::size_t end = ReadNumber<std::uint32_t>(bytes_.data() + SlotAt(i));
-  if (end < kHeaderBytes || end > SlotAt(0)) ThrowDamaged();
-  return end;
-}
-
-std::size_t TreePage::Begin(std::size_t i) const {
-  return i == 0 ? kHeaderBytes : End(i - 1);
-}
-
 std::uint32_t TreePage::Hint(std::size_t i) const {
   return slot_size() == 4 ? 0 : ReadNumber<std::uint32_t>(bytes_.data() + SlotAt(i) + 4);
-}
-
-std::string_view TreePage::BytesOf(std::size_t i) const {
-  const std::size_t begin = Begin(i);
-  const std::size_t end = End(i);
-  if (begin > end) ThrowDamaged();
-  return bytes_.substr(begin, end - begin);
-}
-
-TreePage::Element TreePage::At(std::size_t i) const {
-  std::string_view value = BytesOf(i);
-  if (order() == Order::kPosition) return {.key = {}, .value = value};
-  std::size_t size = value.empty() ? 0 : static_cast<unsigned char>(value[0]);
-  std::size_t size_bytes = 1;
-  if (size == kLongKey && value.size() >= 5) {
-    size = ReadNumber<std::uint32_t>(value.data() + 1);
-    size_bytes = 5;
-  }
-  if (value.size() < size_bytes + size) ThrowDamaged();
-  value.remove_prefix(size_bytes);
-  return {.key = value.substr(0, size), .value = value.substr(size)};
 }
 
 TreeKey TreePage::KeyOf(std::size_t i) const {
   const std::string_view bytes = At(i).key;  // first, for it checks `i`
   return {.hint = Hint(i), .bytes = bytes};
-}
-
-std::string_view TreePage::ValueOf(std::size_t i) const {
-  return At(i).value;
 }
 
 std::uint64_t TreePage::PageNumber(std::size_t i) const {
@@ -203,6 +138,20 @@ std::string TreePage::JoinedWith(const TreePage& next, const TreeKey& next_bound
   return joined;
 }
 
+std::size_t TreePageEditor::KeyBytes(Order order, std::size_t size) {
+  if (order == Order::kPosition) return 0;
+  return size < TreePage::kLongKey ? 1 + size : 5 + size;
+}
+
+void TreePageEditor::WriteKey(char* to, std::string_view key) {
+  *to++ = static_cast<char>(std::min(key.size(), TreePage::kLongKey));
+  if (key.size() >= TreePage::kLongKey) {
+    WriteNumber(to, static_cast<std::uint32_t>(key.size()));
+    to += sizeof(std::uint32_t);
+  }
+  key.copy(to, key.size());
+}
+
 void TreePageEditor::Insert(std::size_t i, const TreeKey& key, std::string_view value) {
   const TreePage old = page();
   const std::size_t count = old.count();
@@ -246,17 +195,19 @@ void TreePageEditor::Assign(std::size_t i, std::string_view value) {
   MoveEnds(page_begin_ + slot_at + grows, slot_size, static_cast<std::uint32_t>(grows));
 }
 
-void TreePageEditor::Erase(std::size_t i) {
+void TreePageEditor::Erase(std::size_t first, std::size_t count) {
   const TreePage old = page();
-  const std::size_t count = old.count();
-  const std::size_t begin = old.Begin(i);
-  const std::size_t size = old.BytesOf(i).size();
-  const std::size_t slot_at = old.SlotAt(i);
+  const std::size_t begin = old.Begin(first);
+  const std::size_t end = old.Begin(first + count);
+  if (begin > end) TreePage::ThrowDamaged();
+  const std::size_t size = end - begin;
+  const std::size_t left = old.count() - count;
+  const std::size_t slot_at = old.SlotAt(first);
   const std::size_t slot_size = old.slot_size();
-  row_.erase(page_begin_ + slot_at, slot_size);
+  row_.erase(page_begin_ + slot_at, count * slot_size);
   row_.erase(page_begin_ + begin, size);
   MoveEnds(page_begin_ + slot_at - size, slot_size, -static_cast<std::uint32_t>(size));
-  SetCount(count - 1);
+  SetCount(left);
 }
 
 void TreePageEditor::AddBelow(std::size_t i, std::uint64_t change) {
@@ -272,7 +223,7 @@ void TreePageEditor::SetCount(std::size_t count) {
 void TreePageEditor::MoveEnds(std::size_t first_slot, std::size_t slot_size, std::uint32_t change) {
   char* const end = row_.data() + row_.size();
   for (char* slot = row_.data() + first_slot; slot < end; slot += slot_size) {
-    WriteNumber(slot, ReadNumber<std::uint32_t>(slot) + change);
+    WriteNumber(slot, TreePage::ReadNumber<std::uint32_t>(slot) + change);
   }
 }
 

@@ -12,11 +12,6 @@ namespace {
 
 static_assert(std::endian::native == std::endian::little);
 
-constexpr std::uint8_t kTypeBits = 0x0f;
-constexpr std::uint8_t kHasExpiry = 0x10;
-constexpr std::uint8_t kHasTree = 0x20;
-constexpr std::uint8_t kHasMembers = 0x40;
-
 template <typename T>
 T ReadNumber(std::string_view bytes, std::size_t& at) {
   T number;
@@ -25,37 +20,20 @@ T ReadNumber(std::string_view bytes, std::size_t& at) {
   return number;
 }
 
-bool HasFieldTimes(std::uint8_t flags) {
-  return (flags & (kTypeBits | kHasMembers)) ==
-         (static_cast<std::uint8_t>(ValueType::kHash) | kHasMembers);
-}
-
-// Without what a stream remembers.
-std::size_t SizeFor(std::uint8_t flags) {
-  return 9 + ((flags & kHasExpiry) != 0 ? 8U : 0U) + ((flags & kHasTree) != 0 ? 16U : 0U) +
-         (HasFieldTimes(flags) ? 16U : 0U);
-}
-
 }  // namespace
 
-std::size_t HeadSize(std::string_view bytes) {
-  const auto flags = static_cast<std::uint8_t>(bytes[0]);
-  const bool is_stream = (flags & kTypeBits) == static_cast<std::uint8_t>(ValueType::kStream);
-  return SizeFor(flags) + (is_stream ? kStreamStateBytes : 0);
-}
-
 ValueHead ReadHead(std::string_view bytes) {
-  const auto flags = static_cast<std::uint8_t>(bytes[0]);
+  const HeadFlags flags{static_cast<std::uint8_t>(bytes[0])};
   std::size_t at = kRevisionOffset;
-  ValueHead head{.type = static_cast<ValueType>(flags & kTypeBits),
+  ValueHead head{.type = flags.type(),
                  .revision = Revision(ReadNumber<std::uint64_t>(bytes, at)),
-                 .has_members = (flags & kHasMembers) != 0};
-  if ((flags & kHasExpiry) != 0) head.expires_at.value = ReadNumber<std::int64_t>(bytes, at);
-  if ((flags & kHasTree) != 0) {
+                 .has_members = flags.Has(HeadFlags::kHasMembers)};
+  if (flags.Has(HeadFlags::kHasExpiry)) head.expires_at.value = ReadNumber<std::int64_t>(bytes, at);
+  if (flags.Has(HeadFlags::kHasTree)) {
     head.tree = ReadNumber<std::uint64_t>(bytes, at);
     head.last_page = ReadNumber<std::uint64_t>(bytes, at);
   }
-  if (HasFieldTimes(flags)) {
+  if (flags.HasFieldTimes()) {
     head.fields_expire_at.value = ReadNumber<std::int64_t>(bytes, at);
     head.fields_expired_at.value = ReadNumber<std::int64_t>(bytes, at);
   }
@@ -65,8 +43,9 @@ ValueHead ReadHead(std::string_view bytes) {
 void WriteHead(std::string& bytes, const ValueHead& head) {
   std::array<char, 49> written;
   const auto flags = static_cast<std::uint8_t>(
-      static_cast<std::uint8_t>(head.type) | (head.expires_at.value != 0 ? kHasExpiry : 0) |
-      (head.tree != 0 ? kHasTree : 0) | (head.has_members ? kHasMembers : 0));
+      static_cast<std::uint8_t>(head.type) |
+      (head.expires_at.value != 0 ? HeadFlags::kHasExpiry : 0) |
+      (head.tree != 0 ? HeadFlags::kHasTree : 0) | (head.has_members ? HeadFlags::kHasMembers : 0));
   std::size_t size = 0;
   const auto append = [&](const auto& number) {
     std::memcpy(written.data() + size, &number, sizeof number);
@@ -83,7 +62,8 @@ void WriteHead(std::string& bytes, const ValueHead& head) {
     append(head.fields_expire_at.value);
     append(head.fields_expired_at.value);
   }
-  const std::size_t old_size = bytes.empty() ? 0 : SizeFor(static_cast<std::uint8_t>(bytes[0]));
+  const std::size_t old_size =
+      bytes.empty() ? 0 : HeadFlags{static_cast<std::uint8_t>(bytes[0])}.HeadSize();
   if (old_size == size) {
     std::memcpy(bytes.data(), written.data(), size);
   } else if (old_size == 0) {
@@ -96,7 +76,7 @@ void WriteHead(std::string& bytes, const ValueHead& head) {
 bool HasSoundHead(std::string_view bytes) {
   if (bytes.empty()) return false;
   const auto flags = static_cast<std::uint8_t>(bytes[0]);
-  const std::uint8_t type = flags & kTypeBits;
+  const std::uint8_t type = flags & HeadFlags::kTypeBits;
   if (type == 0 || type > std::size(kTypeNames) || (flags & 0x80) != 0 ||
       bytes.size() < HeadSize(bytes)) {
     return false;

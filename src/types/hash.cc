@@ -86,11 +86,10 @@ void Hash::Visit(std::uint64_t begin, std::uint64_t end, const Visitor& visit) c
   if (begin >= end) return;
   if (ExpiredUpTo().value != 0) return VisitAmongExpired(begin, end, visit);
   Tree fields = tree();
-  Place place = fields.At(begin);
-  visit(place.key(), place.value());
-  while (++begin < end) {
-    fields.Next(place);
-    visit(place.key(), place.value());
+  for (Place place = fields.At(begin);; fields.Next(place)) {
+    const auto [field, value] = place.element();
+    visit(field, value);
+    if (++begin == end) return;
   }
 }
 

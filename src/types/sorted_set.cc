@@ -194,6 +194,21 @@ void SortedSet::Remove(RankRange ranks) {
     return;
   }
   txn_.Touch(*row_);
+  // The order of the removals decides the layout of the pages.
+  if (ranks.size() == 1 || !txn_.rows().AtLevel(kFeatureLevelKeptReplies)) {
+    return RemoveOneByOne(ranks);
+  }
+  if (is_large_) {
+    Tree members = Members();
+    Visit(ranks, Direction::kAscending, [&](std::string_view member, double) {
+      members.Erase(member);
+      return true;
+    });
+  }
+  scores_->EraseRange(ranks.begin, ranks.end);
+}
+
+void SortedSet::RemoveOneByOne(RankRange ranks) {
   for (std::uint64_t left = ranks.size(); left > 0; --left) {
     Place place = scores_->At(ranks.begin);
     if (is_large_) Members().Erase(MemberOf(place.key()));

@@ -114,6 +114,28 @@ TEST_P(SortedSetTest, AScanMissesNothingThatStays) {
   for (const auto& [member, score] : stayed) EXPECT_TRUE(seen.contains(member)) << member;
 }
 
+TEST(SortedSetRangeTest, ARemovedRangeOfAnyLengthLeavesBothTrees) {
+  constexpr int kMembers = 6000;
+  for (const FeatureLevel level : {kFeatureLevelResilient, kFeatureLevelMax}) {
+    for (const int removed : {2, 300, 5000}) {
+      TestShard shard;
+      shard.level = level;
+      Words add = {"ZADD", "z"};
+      for (int i = 0; i < kMembers; ++i) add.insert(add.end(), 2, std::to_string(i));
+      shard.Run(add);
+
+      EXPECT_EQ(shard.RunLine(fmt::format("ZREMRANGEBYRANK z 1 {}", removed)).integer, removed);
+
+      EXPECT_EQ(shard.RunLine("ZCARD z").integer, kMembers - removed);
+      EXPECT_EQ(shard.RunLine(fmt::format("ZRANK z {}", removed + 1)).integer, 1);
+      EXPECT_TRUE(shard.RunLine(fmt::format("ZSCORE z {}", removed)).IsNull());
+      EXPECT_EQ(std::ssize(shard.RunLine("ZSCAN z 0 COUNT 9999").items[1].items),
+                2 * (kMembers - removed));
+      EXPECT_EQ(shard.Inconsistency(), "");
+    }
+  }
+}
+
 INSTANTIATE_TEST_SUITE_P(Members, SortedSetTest, testing::Values(10, 150, 500));
 
 }  // namespace

@@ -17,6 +17,7 @@
 
 #include "seshat/keyspace/keyspace.h"
 #include "seshat/keyspace/tree_page.h"
+#include "seshat/keyspace/value.h"
 
 namespace seshat {
 
@@ -27,8 +28,10 @@ enum class Direction { kAscending, kDescending };
 class Place {
  public:
   bool found() const { return found_; }  // false: there is no such element
-  std::string_view key() const;          // Pre: found()
-  std::string_view value() const;        // Pre: found()
+  // Pre: found()
+  TreePage::Element element() const { return last_page().At(path_.back().index); }
+  std::string_view key() const { return element().key; }
+  std::string_view value() const { return element().value; }
 
  private:
   friend class Tree;
@@ -41,7 +44,12 @@ class Place {
     path_.reserve(4);  // enough for millions of elements
     path_.push_back({.row = PinnedRow(root)});
   }
-  TreePage page(std::size_t depth) const;
+  TreePage page(std::size_t depth) const {
+    std::string_view bytes = path_[depth].row->bytes;
+    if (depth == 0) bytes.remove_prefix(HeadSize(bytes));
+    return TreePage(bytes);
+  }
+  TreePage last_page() const { return page(path_.size() - 1); }
   void Ascend(std::size_t depth);
   std::vector<Level> path_;  // from the root down
   bool found_ = false;
@@ -73,7 +81,14 @@ class Tree {
   }
   Place At(std::uint64_t n);  // the n-th, from 0; not found: there are not as many
   std::uint64_t Rank(const Place& place) const;  // how many are before it
-  void Next(Place& place);                       // Pre: found()
+  // Pre: found()
+  void Next(Place& place) {
+    rows_.budget().Step();
+    std::size_t& index = place.path_.back().index;
+    if (index + 1 >= place.last_page().count()) return NextLeaf(place);
+    ++index;
+    place.found_ = true;
+  }
   // The element before it; also of a place that was not found.
   void Previous(Place& place);
   // Whether the values of `count` elements from `place` have at least `bytes` together. It is
@@ -99,6 +114,7 @@ class Tree {
   enum class Division { kHalves, kAfterFirst, kBeforeLast };
 
   TreePage root_page() const;
+  void NextLeaf(Place& place);
   template <typename Choose>
   void Descend(Place& place, const Choose& choose);
   Row& ChildRow(const TreePage& page, std::size_t child);

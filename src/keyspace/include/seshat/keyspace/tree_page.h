@@ -12,6 +12,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <string>
 #include <string_view>
 
@@ -44,7 +45,17 @@ struct TreeKey {
 // Threads: immutable. Lifetime: that of the bytes.
 class TreePage {
  public:
-  explicit TreePage(std::string_view bytes);
+  struct Element {
+    std::string_view key;
+    std::string_view value;
+  };
+
+  explicit TreePage(std::string_view bytes)
+      : bytes_(bytes),
+        count_(bytes.size() < kHeaderBytes ? 0 : ReadNumber<std::uint16_t>(bytes.data() + 2)) {
+    if (bytes.size() < kHeaderBytes || order() > Order::kHashed) ThrowDamaged();
+    if (bytes.size() < kHeaderBytes + slot_size() * count_) ThrowDamaged();
+  }
 
   static std::string Empty(std::size_t height, Order order);
 
@@ -54,9 +65,10 @@ class TreePage {
   std::size_t count() const { return count_; }
 
   // Of an element or a child. Pre: i < count(); i <= count() for Begin.
-  std::size_t Begin(std::size_t i) const;
+  std::size_t Begin(std::size_t i) const { return i == 0 ? kHeaderBytes : End(i - 1); }
+  Element At(std::size_t i) const;
   TreeKey KeyOf(std::size_t i) const;
-  std::string_view ValueOf(std::size_t i) const;
+  std::string_view ValueOf(std::size_t i) const { return At(i).value; }
   // Of a child.
   std::uint64_t PageNumber(std::size_t i) const;
   std::uint64_t CountBelow(std::size_t i) const;
@@ -81,22 +93,53 @@ class TreePage {
  private:
   friend class TreePageEditor;
 
-  struct Element {
-    std::string_view key;
-    std::string_view value;
-  };
+  static constexpr std::size_t kHeaderBytes = 4;
+  static constexpr std::size_t kLongKey = 255;
+
+  template <typename T>
+  static T ReadNumber(const char* from) {
+    T number;
+    std::memcpy(&number, from, sizeof number);
+    return number;
+  }
+  [[noreturn]] static void ThrowDamaged();
 
   std::size_t slot_size() const { return order() == Order::kPosition ? 4 : 8; }
   std::size_t SlotAt(std::size_t i) const { return bytes_.size() - slot_size() * (count_ - i); }
   std::size_t End(std::size_t i) const;
   std::uint32_t Hint(std::size_t i) const;
-  std::string_view BytesOf(std::size_t i) const;
-  Element At(std::size_t i) const;
   std::size_t LowerBound(const TreeKey& key, std::size_t first) const;
 
   std::string_view bytes_;
   std::size_t count_;
 };
+
+// A walk through a collection calls these two for each element.
+
+inline std::size_t TreePage::End(std::size_t i) const {
+  if (i >= count_) ThrowDamaged();
+  const std::size_t end = ReadNumber<std::uint32_t>(bytes_.data() + SlotAt(i));
+  if (end < kHeaderBytes || end > SlotAt(0)) ThrowDamaged();
+  return end;
+}
+
+inline TreePage::Element TreePage::At(std::size_t i) const {
+  const std::size_t begin = Begin(i);
+  const std::size_t end = End(i);
+  if (begin > end) ThrowDamaged();
+  const char* const element = bytes_.data() + begin;
+  const std::size_t size = end - begin;
+  if (order() == Order::kPosition) return {.key = {}, .value = {element, size}};
+  std::size_t key_size = size == 0 ? 0 : static_cast<unsigned char>(element[0]);
+  std::size_t key_at = 1;
+  if (key_size == kLongKey && size >= 5) {
+    key_size = ReadNumber<std::uint32_t>(element + 1);
+    key_at = 5;
+  }
+  const std::size_t value_at = key_at + key_size;
+  if (size < value_at) ThrowDamaged();
+  return {.key = {element + key_at, key_size}, .value = {element + value_at, size - value_at}};
+}
 
 // Changes the page that `row` ends with, in place.
 // What is passed in must not lie in `row`.
@@ -108,12 +151,14 @@ class TreePageEditor {
   void Insert(std::size_t i, const TreeKey& key, std::string_view value);
   void InsertChild(std::size_t i, const TreeKey& bound, std::uint64_t page, std::uint64_t below);
   void Assign(std::size_t i, std::string_view value);
-  void Erase(std::size_t i);
+  void Erase(std::size_t first, std::size_t count = 1);
   // Adds to the number of elements below a child. `change` may stand for a negative number.
   void AddBelow(std::size_t i, std::uint64_t change);
 
  private:
   TreePage page() const { return TreePage(std::string_view(row_).substr(page_begin_)); }
+  static std::size_t KeyBytes(Order order, std::size_t size);
+  static void WriteKey(char* to, std::string_view key);
   void SetCount(std::size_t count);
   void MoveEnds(std::size_t first_slot, std::size_t slot_size, std::uint32_t change);
 

@@ -69,8 +69,30 @@ inline constexpr std::size_t kStreamStateBytes = 48;
 // Where a head has its revision: 8 bytes, little-endian.
 inline constexpr std::size_t kRevisionOffset = 1;
 
+// The first byte of a head.
+struct HeadFlags {
+  static constexpr std::uint8_t kTypeBits = 0x0f;
+  static constexpr std::uint8_t kHasExpiry = 0x10;
+  static constexpr std::uint8_t kHasTree = 0x20;
+  static constexpr std::uint8_t kHasMembers = 0x40;
+
+  bool Has(std::uint8_t flag) const { return (bits & flag) != 0; }
+  ValueType type() const { return static_cast<ValueType>(bits & kTypeBits); }
+  bool HasFieldTimes() const { return type() == ValueType::kHash && Has(kHasMembers); }
+  // Without what a stream remembers.
+  std::size_t HeadSize() const {
+    return 9 + (Has(kHasExpiry) ? 8U : 0U) + (Has(kHasTree) ? 16U : 0U) +
+           (HasFieldTimes() ? 16U : 0U);
+  }
+
+  std::uint8_t bits = 0;
+};
+
 // How many bytes the head of `bytes` has. Pre: CheckValue accepted them, or they are ours.
-std::size_t HeadSize(std::string_view bytes);
+inline std::size_t HeadSize(std::string_view bytes) {
+  const HeadFlags flags{static_cast<std::uint8_t>(bytes[0])};
+  return flags.HeadSize() + (flags.type() == ValueType::kStream ? kStreamStateBytes : 0);
+}
 ValueHead ReadHead(std::string_view bytes);
 // Puts `head` in the place of the one that `bytes` begin with, if they have one. What a stream
 // remembers is not touched: a new one has yet to append it.

@@ -75,6 +75,7 @@ class SortedSet {
   void Open(Row& row);
   Tree Members();
   void AddMembers();
+  void RemoveOneByOne(RankRange ranks);
 
   Transaction& txn_;
   const std::string_view key_;
