@@ -407,7 +407,10 @@ std::optional<KeyUse> UseOfBitField(Arguments args) {
 
 std::span<const CommandSpec> BitmapCommands() {
   constexpr auto kBitmap = AclCategory::kBitmap;
-  constexpr DataPolicy kBitFieldPolicy{.event = "setbit", .lesser_use = UseOfBitField};
+  constexpr DataPolicy kBitFieldPolicy{
+      .event = "setbit",
+      .only_reads = [](Arguments args) { return UseOfBitField(args).has_value(); },
+      .lesser_use = UseOfBitField};
 
   static constexpr CommandSpec kCommands[] = {
       {"bitcount", -2, kReads, kBitmap, {1, 1, 1}, BitCount},

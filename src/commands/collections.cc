@@ -47,6 +47,19 @@ Reply ScanReply(std::uint64_t cursor, std::vector<Reply> items) {
   return Reply::Array({Reply::Bulk(std::to_string(cursor)), Reply::Array(std::move(items))});
 }
 
+bool StoresNothing(Arguments args) {
+  return std::ranges::none_of(args.subspan(2), [](std::string_view word) {
+    return EqualsIgnoringCase(word, "store") || EqualsIgnoringCase(word, "storedist");
+  });
+}
+
+std::vector<Reply> RoomForItems(std::uint64_t count) {
+  constexpr std::uint64_t kUnchargedItemsMax = 1024;
+  std::vector<Reply> items;
+  items.reserve(std::min(count, kUnchargedItemsMax));
+  return items;
+}
+
 IndexRange ToElementRange(std::int64_t start, std::int64_t stop, std::uint64_t count) {
   const auto size = static_cast<std::int64_t>(count);
   const std::int64_t begin = std::clamp<std::int64_t>(start < 0 ? size + start : start, 0, size);

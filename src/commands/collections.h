@@ -35,6 +35,13 @@ std::uint64_t ToScanCursor(std::string_view text);
 ScanOptions ToScanOptions(const Transaction& txn, Arguments options, ScanOf of);
 Reply ScanReply(std::uint64_t cursor, std::vector<Reply> items);
 
+// Whether no argument of SORT or GEORADIUS behind the key could be an option that stores the
+// result.
+bool StoresNothing(Arguments args);
+
+// An empty vector for a reply of about `count` items.
+std::vector<Reply> RoomForItems(std::uint64_t count);
+
 // The elements from `start` to `stop`, both included; negative numbers count from the end. Unlike
 // in ToIndexRange, a `stop` before the first element selects nothing. Always begin <= end.
 IndexRange ToElementRange(std::int64_t start, std::int64_t stop, std::uint64_t count);

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "collections.h"
 #include "command_groups.h"
 #include "seshat/base/float80.h"
 #include "seshat/commands/argument_reading.h"
@@ -358,7 +359,8 @@ constexpr CommandSpec RadiusRow(std::string_view name) {
           .keys = {1, 1, 1},
           .run = GeoSearch<kForm, true>,
           .data = {.event = "georadiusstore",
-                   .keys_before_level3 = RadiusKeysBeforeLevel3<kFirstOption>},
+                   .keys_before_level3 = RadiusKeysBeforeLevel3<kFirstOption>,
+                   .only_reads = StoresNothing},
           .find_keys = FindRadiusKeys<kFirstOption>};
 }
 

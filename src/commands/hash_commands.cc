@@ -77,7 +77,7 @@ Reply HGet(Transaction& txn, Arguments args) {
 
 Reply HMGet(Transaction& txn, Arguments args) {
   const Hash hash(txn, args[1]);
-  std::vector<Reply> values;
+  std::vector<Reply> values = RoomForItems(args.size() - 2);
   for (std::string_view field : args.subspan(2)) values.push_back(ValueOf(txn, hash, field));
   return Reply::Array(std::move(values));
 }
@@ -109,9 +109,10 @@ Hash::Visitor AppendTo(std::vector<Reply>& items, Transaction& txn, Parts parts)
 }
 
 std::vector<Reply> All(Transaction& txn, std::string_view key, Parts parts) {
-  std::vector<Reply> items;
   const Hash hash(txn, key);
-  hash.Visit(0, hash.Count(), AppendTo(items, txn, parts));
+  const std::uint64_t count = hash.Count();
+  std::vector<Reply> items = RoomForItems(parts.fields && parts.values ? 2 * count : count);
+  hash.Visit(0, count, AppendTo(items, txn, parts));
   return items;
 }
 

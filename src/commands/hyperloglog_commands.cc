@@ -121,11 +121,21 @@ Reply PfSelfTest(Transaction& /*txn*/, Arguments /*args*/) {
 std::span<const CommandSpec> HyperLogLogCommands() {
   constexpr auto kCount = kReads | CommandFlag::kMayReplicate;
   constexpr auto kHyperLogLog = AclCategory::kHyperLogLog;
+  constexpr DataPolicy kDebugging{.only_reads = [](Arguments args) {
+    return EqualsIgnoringCase(args[1], "encoding") || EqualsIgnoringCase(args[1], "decode");
+  }};
 
   static constexpr CommandSpec kCommands[] = {
       {"pfadd", -2, kGrowsFast | kSimple, kHyperLogLog, {1, 1, 1}, PfAdd},
       {"pfcount", -2, kCount, kHyperLogLog, {1, -1, 1}, PfCount},
-      {"pfdebug", 3, kGrows | CommandFlag::kAdmin, kHyperLogLog, {2, 2, 1}, PfDebug},
+      {"pfdebug",
+       3,
+       kGrows | CommandFlag::kAdmin,
+       kHyperLogLog,
+       {2, 2, 1},
+       PfDebug,
+       {},
+       kDebugging},
       {"pfmerge", -2, kGrows, kHyperLogLog, {1, -1, 1}, PfMerge, {}, {.event = "pfadd"}},
       {"pfselftest", 1, CommandFlag::kAdmin, kHyperLogLog, {}, PfSelfTest},
   };

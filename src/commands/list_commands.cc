@@ -41,7 +41,7 @@ std::uint64_t Magnitude(std::int64_t number) {
 
 // As many as there are, `count` at most.
 std::vector<Reply> Read(Transaction& txn, const List& list, ListPlace first, std::uint64_t count) {
-  std::vector<Reply> elements;
+  std::vector<Reply> elements = RoomForItems(std::min(count, list.Count()));
   if (count == 0) return elements;
   list.Visit(first, [&](std::string_view element) {
     elements.push_back(txn.CountedBulk(element));

@@ -75,7 +75,7 @@ Reply SIsMember(Transaction& txn, Arguments args) {
 
 Reply SMIsMember(Transaction& txn, Arguments args) {
   const Set set(txn, args[1]);
-  std::vector<Reply> answers;
+  std::vector<Reply> answers = RoomForItems(args.size() - 2);
   for (std::string_view member : args.subspan(2)) {
     answers.push_back(Reply::Integer(set.Has(member) ? 1 : 0));
   }

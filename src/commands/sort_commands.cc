@@ -10,6 +10,7 @@
 #include <variant>
 #include <vector>
 
+#include "collections.h"
 #include "command_groups.h"
 #include "seshat/base/number_text.h"
 #include "seshat/commands/argument_reading.h"
@@ -241,6 +242,7 @@ std::span<const CommandSpec> SortCommands() {
   constexpr DataPolicy kReading{.slots = SlotsOfPatterns, .other_keys_error = PatternsDenied};
   constexpr DataPolicy kStoring{.slots = SlotsOfPatterns,
                                 .keys_before_level3 = KeysOfSort<true>,
+                                .only_reads = StoresNothing,
                                 .other_keys_error = PatternsDenied};
 
   static constexpr CommandSpec kCommands[] = {

@@ -111,7 +111,7 @@ Reply ZScore(Transaction& txn, Arguments args) {
 
 Reply ZMScore(Transaction& txn, Arguments args) {
   SortedSet set(txn, args[1]);
-  std::vector<Reply> scores;
+  std::vector<Reply> scores = RoomForItems(args.size() - 2);
   for (std::string_view member : args.subspan(2)) scores.push_back(ToReply(set.Score(member)));
   return Reply::Array(std::move(scores));
 }
@@ -138,7 +138,7 @@ std::vector<Reply> Pop(Transaction& txn, SortedSet& set, Direction direction, st
   const std::uint64_t popped = std::min(size, static_cast<std::uint64_t>(count));
   const RankRange ranks =
       direction == Direction::kAscending ? RankRange{0, popped} : RankRange{size - popped, size};
-  std::vector<Reply> items;
+  std::vector<Reply> items = RoomForItems(2 * ranks.size());
   set.AppendTo(items, ranks, direction, true);
   txn.event_names().name = direction == Direction::kAscending ? "zpopmin" : "zpopmax";
   set.Remove(ranks);
@@ -378,7 +378,7 @@ Selection Select(Transaction& txn, Arguments args, bool is_stored, RangeOptions 
 template <const RangeOptions& kNamed>
 Reply ZRange(Transaction& txn, Arguments args) {
   Selection selected = Select(txn, args.subspan(1), false, kNamed);
-  std::vector<Reply> items;
+  std::vector<Reply> items = RoomForItems((selected.with_scores ? 2 : 1) * selected.ranks.size());
   selected.set.AppendTo(items, selected.ranks, selected.direction, selected.with_scores);
   return selected.with_scores ? Reply::Pairs(std::move(items)) : Reply::Array(std::move(items));
 }

@@ -142,6 +142,10 @@ Reply GetEx(Transaction& txn, Arguments args) {
   return reply;
 }
 
+bool HasNoOptions(Arguments args) {
+  return args.size() == 2;
+}
+
 template <bool kIfAllAbsent>
 Reply MSet(Transaction& txn, Arguments args) {
   if (args.size() % 2 == 0) throw CommandError{WrongArity(kIfAllAbsent ? "msetnx" : "mset")};
@@ -433,7 +437,7 @@ std::span<const CommandSpec> StringCommands() {
       After70({"digest", 2, kReadsFast, kString, {1, 1, 1}, Digest}),
       {"get", 2, kReadsFast, kString, {1, 1, 1}, Get},
       {"getdel", 2, kWritesFast, kString, {1, 1, 1}, GetDel},
-      {"getex", -2, kWritesFast, kString, {1, 1, 1}, GetEx},
+      {"getex", -2, kWritesFast, kString, {1, 1, 1}, GetEx, {}, {.only_reads = HasNoOptions}},
       {"getrange", 4, kReads, kString, {1, 1, 1}, GetRange},
       {"getset", 3, kGrowsFast, kString, {1, 1, 1}, GetSet, {}, {.event = "set"}},
       {"incr", 2, kGrowsFast | kSimple, kString, {1, 1, 1}, Incr<1>},

@@ -186,7 +186,15 @@ bool Dispatcher::Dispatch(const CommandSpec& spec, Arguments arguments) {
   session_.TrackRead(spec, arguments);
   const bool needs_log =
       Has(spec.flags, CommandFlag::kWrite | CommandFlag::kRunsScripts) || policy.encode != nullptr;
-  return needs_log ? TakeWrite(spec, arguments) : TakeRead(spec, arguments);
+  if (needs_log && !MayRunAsRead(spec, arguments)) return TakeWrite(spec, arguments);
+  return TakeRead(spec, arguments);
+}
+
+bool Dispatcher::MayRunAsRead(const CommandSpec& spec, Arguments arguments) const {
+  return spec.data.only_reads != nullptr && writes_ == nullptr && fan_out_ == nullptr &&
+         session_.retry.session == 0 && !env_.options.reads_are_stale &&
+         table_->state().feature_level >= kFeatureLevelKeptReplies && spec.OnlyReads(arguments) &&
+         table_->Find(spec, arguments).value_or(nullptr) != nullptr;
 }
 
 // Pre: it has CommandFlag::kAlone.

@@ -73,6 +73,8 @@ class Dispatcher {
   struct MayBlock {};
 
   bool Dispatch(const CommandSpec& spec, Arguments arguments);
+  // For a command that is flagged as a write.
+  bool MayRunAsRead(const CommandSpec& spec, Arguments arguments) const;
   bool TakeAsync(const CommandSpec& spec, Arguments arguments);
   bool TakeMessage(const CommandSpec& spec, Arguments arguments);
   bool TakeExec(const CommandSpec& spec);

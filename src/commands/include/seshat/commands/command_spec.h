@@ -161,6 +161,9 @@ struct DataPolicy {
   std::vector<AwaitedKey> (*awaited_keys)(Arguments) = nullptr;
   // Only for a command that has a BLOCK option.
   Blocks (*blocks)(Arguments) = nullptr;
+  // Only for a command with kWrite: whether this call is sure to change nothing, as SORT without
+  // STORE. From feature level 5 it may then run as a read.
+  bool (*only_reads)(Arguments) = nullptr;
   // The use of the key, if this call does less than the key specification in command_docs.json.
   std::optional<KeyUse> (*lesser_use)(Arguments) = nullptr;
   // The error for a user who may not read all keys, if this call reads keys that are not among its
@@ -195,6 +198,9 @@ struct CommandSpec {
   std::string_view Name() const { return full_name.substr(full_name.find('|') + 1); }
   bool DependsOnLevel() const { return level > kFeatureLevelMin || data.arity_before_level3 != 0; }
   bool IsWrite() const { return Has(flags, CommandFlag::kWrite); }
+  bool OnlyReads(Arguments arguments) const {
+    return data.only_reads != nullptr ? data.only_reads(arguments) : !IsWrite();
+  }
 };
 
 }  // namespace seshat
