@@ -107,7 +107,8 @@ Result<BatchRun::End> BatchRun::RunAll(std::span<BatchCommand* const> commands,
     if (end == End::kRepeat && RoomNeededBy(*commands[i]->verdict) > 0) count_ = i + 1;
     if (end != End::kComplete) return end;
     const bool is_full = round_->changed_bytes() + reply_bytes_ > kBatchBytesTarget;
-    if (is_full || round_->has_changed_databases() || slice.IsUsed()) count_ = i + 1;
+    const bool is_slice_used = commands[i]->outcome.has_used_share = slice.IsUsed();
+    if (is_full || round_->has_changed_databases() || is_slice_used) count_ = i + 1;
   }
   SESHAT_TRY(round_->TakeWrites(std::bind_front(&GatheredWrites::Take, &writes_)));
   if (rows_.stop()) return End::kInterrupted;

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <utility>
 
+#include "seshat/ports/time_slice.h"
 #include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/leader_client.h"
 #include "seshat/routing/space_check.h"
@@ -89,9 +90,7 @@ Future<CallStatus> Coordinator::Serve() {
       break;
     }
     if (delay_.IsActive(calls_.Now())) {
-      calls_.lane().PushAt(delay_.until(), [weak = weak_from_this()] {
-        if (const auto alive = weak.lock()) alive->Wake();
-      });
+      WakeAt(delay_.until());
       break;
     }
     obstacles_->AddLeaderless();
@@ -108,10 +107,12 @@ Future<CallStatus> Coordinator::Serve() {
 std::vector<BatchCommand*> Coordinator::TakeCommands() {
   std::vector<BatchCommand*> taken;
   std::size_t bytes = 0;
+  const MonotonicTime now = calls_.Now();
   const bool is_script_busy = calls_.routing().clients.BusyReply().has_value();
   for (Request& request : queue_) {
     if (request.has_scripts && is_script_busy) continue;  // OnTimer refuses it
-    if (request.is_slow && !taken.empty()) continue;      // the others would wait for its reply
+    if (request.pauses_until > now) continue;
+    if (request.is_slow && !taken.empty()) continue;  // the others would wait for its reply
     for (BatchCommand& command : std::span(request.commands).subspan(request.outcomes.size())) {
       if (!Admit(request, command)) break;
       bytes += command.bytes.size();
@@ -174,8 +175,24 @@ Future<CallStatus> Coordinator::RunBatch(std::vector<BatchCommand*> commands) {
   if (has_only_scripts) delay_.OnAnswered(queued - queue_.size(), begun_at, env.Now());
   const CallTimeout timeout(calls_, env.Now() + timeout_.value());
   std::ignore = co_await timeout.Watch(delivery);
+  PauseSlowRequest(begun_at);
   for (Request& request : awaiting) request.done(std::move(request.outcomes));
   co_return committed;
+}
+
+void Coordinator::PauseSlowRequest(MonotonicTime batch_begun_at) {
+  const MonotonicTime now = calls_.Now();
+  for (Request& request : queue_) {
+    if (!std::exchange(request.has_used_share, false)) continue;
+    request.pauses_until = now + PauseAfter(now - batch_begun_at);
+    WakeAt(request.pauses_until);
+  }
+}
+
+void Coordinator::WakeAt(MonotonicTime time) {
+  calls_.lane().PushAt(time, [weak = weak_from_this()] {
+    if (const auto alive = weak.lock()) alive->Wake();
+  });
 }
 
 void Coordinator::Forget(const TransactionId& decision) {
@@ -196,13 +213,14 @@ Coordinator::Requests Coordinator::TakeOutcomes(std::size_t count) {
          --left, --count) {
       CommandOutcome& outcome = request->commands[request->outcomes.size()].outcome;
       DropIfOverLimit(outcome.reply, request->reply_bytes, calls_.env().StageReplyBytesMax());
+      request->has_used_share = outcome.has_used_share;
       request->outcomes.push_back(std::move(outcome));
     }
     if (request->outcomes.size() < request->commands.size()) {
       request->is_slow |= has_run;
       const auto unfinished = request++;
       if (has_run) cut_off.splice(cut_off.end(), queue_, unfinished);
-    } else if (request->awaits_delivery) {
+    } else if (request->awaits_delivery || request->has_used_share) {
       awaiting.splice(awaiting.end(), queue_, request++);
     } else {
       request = Finish(request, {});

@@ -12,6 +12,7 @@
 #include "seshat/base/try.h"
 #include "seshat/keyspace/expiry_index.h"
 #include "seshat/keyspace/garbage.h"
+#include "seshat/replica/command_waiter.h"
 #include "seshat/replica/entry_checks.h"
 #include "seshat/replica/state_audit.h"
 
@@ -207,6 +208,7 @@ Status DataStateMachine::ApplyCommand(const DataCommand& command,
     ++commands_in_batch_;
   }
   if (has_waiter) {
+    if (applied().stage_work >= kStageWorkMax) static_cast<CommandWaiter&>(*waiter).OnShareUsed();
     answer_bytes_ += MemoryOf(reply);
     answers_.push_back({std::move(waiter), std::move(reply)});
   }

@@ -46,8 +46,11 @@ class BatchWaiter final : public CommandWaiter {
 
   void OnReply(Reply reply) override {
     DropIfOverLimit(reply, batch_->reply_bytes, batch_->reply_bytes_max);
-    Settle(CommandOutcome::Applied(std::move(reply)));
+    Settle({.kind = CommandOutcome::Kind::kApplied,
+            .reply = std::move(reply),
+            .has_used_share = has_used_share_});
   }
+  void OnShareUsed() override { has_used_share_ = true; }
   void OnNotApplied(Error why, NodeId leader) override {
     Settle(CommandOutcome::NotApplied(std::move(why), leader));
   }
@@ -65,6 +68,7 @@ class BatchWaiter final : public CommandWaiter {
 
   std::shared_ptr<Batch> batch_;
   const std::size_t index_;
+  bool has_used_share_ = false;
 };
 
 }  // namespace

@@ -44,8 +44,8 @@ bool OnlyReads(std::string_view bytes) {
   DataCommand command;
   if (!DecodeDataCommand(bytes, command)) return false;
   std::size_t reads = 0;
-  ForEachCommand(command, DataCommandTable(), [&](const CommandSpec& spec, const DataCommand&) {
-    if (spec.run != nullptr && !spec.IsWrite()) ++reads;
+  ForEachCommand(command, DataCommandTable(), [&](const CommandSpec& spec, const DataCommand& one) {
+    if (spec.run != nullptr && spec.OnlyReads(one.arguments)) ++reads;
   });
   return reads == (command.kind == DataCommand::Kind::kTransaction ? command.commands.size() : 1);
 }
@@ -279,6 +279,7 @@ ForwardReply ForwardReceiver::Conclude(Work work, std::vector<CommandOutcome> ou
     if (outcome.kind == CommandOutcome::Kind::kApplied) {
       reply = Encoded(outcome.reply, work.version);
       answer.script_calls += outcome.script_calls;
+      answer.has_used_share = answer.has_used_share || outcome.has_used_share;
     } else {
       answer.message = outcome.error.message();
     }

@@ -213,6 +213,7 @@ std::string EncodeForwardReply(const ForwardReply& reply) {
   for (const std::string& bytes : reply.replies) message.add_replies(bytes);
   message.set_message(reply.message);
   message.set_last_change(reply.last_change.value());
+  message.set_has_used_share(reply.has_used_share);
   if (!reply.script_calls.empty()) message.set_script_calls(reply.script_calls);
   return message.SerializeAsString();
 }
@@ -262,7 +263,8 @@ Result<ForwardReply> DecodeForwardReply(std::string_view bytes) {
                                   std::make_move_iterator(message.mutable_replies()->end())},
                       .message = message.message(),
                       .script_calls = message.script_calls(),
-                      .last_change = LogIndex(message.last_change())};
+                      .last_change = LogIndex(message.last_change()),
+                      .has_used_share = message.has_used_share()};
 }
 
 std::string EncodeNodeAnswer(const NodeAnswer& answer) {

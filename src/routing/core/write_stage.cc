@@ -14,6 +14,7 @@
 #include "seshat/apply/data_command_table.h"
 #include "seshat/base/check.h"
 #include "seshat/clients/client_audit.h"
+#include "seshat/ports/time_slice.h"
 #include "seshat/resp/outcome_replies.h"
 #include "seshat/routing/broadcast.h"
 #include "seshat/routing/proposal_gate.h"
@@ -134,6 +135,10 @@ bool WriteStage::SendToCoordinator() {
 }
 
 void WriteStage::Start() {
+  if (client() != nullptr && client()->pauses_until > started_at()) {
+    const MonotonicTime until = std::exchange(client()->pauses_until, {});
+    return lane().PushAt(until, [self = Share(this)] { self->Start(); });
+  }
   awaits_delivery_ = is_coordinated() && routing().events->wants_keys();
   if (awaits_delivery_) AppendOrigin(open_.back().command, {.awaits_delivery = true});
   if (setup().noloop_client != 0)
@@ -312,6 +317,7 @@ void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
   for (std::size_t i = 0; i < outcomes.size(); ++i) {
     CommandOutcome& outcome = outcomes[i];
     if (outcome.kind == CommandOutcome::Kind::kApplied) {
+      if (outcome.has_used_share) OnShareUsed();
       clients().ReportScriptCalls(outcome.script_calls, client(), script_effects_);
       Answer(open_[i], std::move(outcome.reply));
       continue;
@@ -331,6 +337,11 @@ void WriteStage::OnOutcomes(std::vector<CommandOutcome> outcomes) {
   if (open_.empty()) return is_coordinated() ? FinishCoordinated() : Conclude();
   if (IsFullQueue(refusal->error)) return WaitForRoom(refusal->error);
   FollowHint(env().options.node, refusal->leader);
+}
+
+void WriteStage::OnShareUsed() {
+  if (client() == nullptr || table().shards().size() == 1) return;
+  client()->pauses_until = env().Now() + PauseAfter(age());
 }
 
 ForwardRequest WriteStage::BeginForward(NodeId /*leader*/) {
@@ -367,6 +378,7 @@ void WriteStage::OnForwarded(NodeId leader, ForwardReply reply) {
                                           reply.replies.size(), open_.size())));
   }
   clients().ReportScriptCalls(reply.script_calls, client(), script_effects_);
+  if (reply.has_used_share) OnShareUsed();
   last_change_ = reply.last_change;
   // What the leader did not take is the end of the batch: it goes next.
   const Error why(ErrorCode::kResourceExhausted, std::move(reply.message));

@@ -446,5 +446,52 @@ TEST_F(MixedPipelinesAcrossShardsTest, APipelineIsOneBatchWhateverItMixes) {
   EXPECT_EQ(groups_[2]->batches - before, 2U);  // a lock and a finish
 }
 
+TEST_F(MixedPipelinesAcrossShardsTest, AWriteCommandNeedsTheLogOnlyIfItsOptionsCanWrite) {
+  client_.Pipeline({{"RPUSH", "{a}list", "2", "1"},
+                    {"GEOADD", "{a}places", "13", "52", "here"},
+                    {"SET", "{a}text", "A"}});
+  const auto entries_of = [&](const Words& command, const std::string& reply) {
+    const std::size_t before = groups_[2]->batches;
+    EXPECT_EQ(client_.Run(command), reply) << command[0];
+    return groups_[2]->batches - before;
+  };
+  const std::string here = "*1\r\n" + BulkText("here");
+
+  EXPECT_EQ(entries_of({"SORT", "{a}list", "LIMIT", "0", "1"}, "*1\r\n" + BulkText("1")), 0U);
+  EXPECT_EQ(entries_of({"GEORADIUS", "{a}places", "13", "52", "1", "km"}, here), 0U);
+  EXPECT_EQ(entries_of({"GEORADIUSBYMEMBER", "{a}places", "here", "1", "km"}, here), 0U);
+  EXPECT_EQ(entries_of({"BITFIELD", "{a}text", "GET", "u8", "0"}, "*1\r\n:65\r\n"), 0U);
+  EXPECT_EQ(entries_of({"GETEX", "{a}text"}, BulkText("A")), 0U);
+
+  EXPECT_EQ(entries_of({"SORT", "{a}list", "store", "{a}out"}, ":2\r\n"), 1U);
+  EXPECT_EQ(entries_of({"GEORADIUS", "{a}places", "13", "52", "1", "km", "StoreDist", "{a}out"},
+                       ":1\r\n"),
+            1U);
+  EXPECT_EQ(entries_of({"BITFIELD", "{a}text", "SET", "u8", "0", "66"}, "*1\r\n:65\r\n"), 1U);
+  EXPECT_EQ(entries_of({"GETEX", "{a}text", "EX", "9"}, BulkText("B")), 1U);
+}
+
+TEST_F(MixedPipelinesAcrossShardsTest, OnlyTheClientOfALongWritePausesAfterIt) {
+  using std::chrono::milliseconds;
+  Words push = {"RPUSH", "{a}list"};
+  push.resize(2 + (kStageWorkMax / 10), "x");
+  for (int i = 0; i < 10; ++i) client_.Run(push);
+  TestGroup& shard = *groups_[2];
+  shard.applies_at_once = false;
+  client_.Run({"LREM", "{a}list", "0", "absent"});
+  other_.Run({"SET", "{a}other", "1"});
+  node_.loop.Advance(milliseconds(80));
+  shard.applies_at_once = true;
+  shard.ApplyAll();
+  node_.loop.Run();
+  EXPECT_EQ(client_.Received() + other_.Received(), ":0\r\n+OK\r\n");
+
+  EXPECT_EQ(client_.Run({"INCR", "{a}count"}), "");
+  EXPECT_EQ(other_.Run({"INCR", "{a}count"}), ":1\r\n");
+  node_.loop.Advance(milliseconds(20));
+  EXPECT_EQ(client_.Received(), ":2\r\n");
+  EXPECT_EQ(client_.Run({"INCR", "{a}count"}), ":3\r\n");
+}
+
 }  // namespace
 }  // namespace seshat

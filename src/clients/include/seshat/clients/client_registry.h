@@ -67,6 +67,7 @@ class ClientRecord {
   // Threads: owned by the connection's executor.
   mutable ReplyRoom reply_room;
   mutable bool may_have_unsent_messages = false;  // EXEC does not wait for its broadcasts
+  mutable MonotonicTime pauses_until;             // its next write waits: see PauseAfter
 
   // Threads: thread-safe.
   mutable ClientMemory memory;

@@ -36,7 +36,9 @@ class Coordinator final : public CommandCoordinator,
     MonotonicTime held_until;
     bool awaits_delivery = false;
     bool has_scripts = false;
-    bool is_slow = false;                       // it has outlasted a batch
+    bool is_slow = false;         // it has outlasted a batch
+    bool has_used_share = false;  // in the last batch
+    MonotonicTime pauses_until;
     std::vector<CommandOutcome> outcomes = {};  // of its first commands
     std::size_t reply_bytes = 0;
     std::size_t in_batch = 0;  // so many of its next commands
@@ -45,6 +47,7 @@ class Coordinator final : public CommandCoordinator,
 
   void Enqueue(Requests one);
   void Wake();
+  void WakeAt(MonotonicTime time);
   Future<CallStatus> Serve();
   std::vector<BatchCommand*> TakeCommands();
   // False: it has to wait.
@@ -53,6 +56,8 @@ class Coordinator final : public CommandCoordinator,
   // The first `count` commands of the batch have outcomes. Returns the requests that are complete,
   // but await the delivery. One that the batch has cut off goes to the end of the queue.
   Requests TakeOutcomes(std::size_t count);
+  // After the delivery: the request that has used up the batch's time lets the others go first.
+  void PauseSlowRequest(MonotonicTime batch_begun_at);
   // The decision is delivered.
   void Forget(const TransactionId& decision);
   void FailBatch(const CallFailure& failure);

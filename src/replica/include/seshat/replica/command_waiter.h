@@ -20,6 +20,8 @@ class CommandWaiter : public ProposalWaiter {
  public:
   // The command was applied; `reply` is its result, which may be an error reply.
   virtual void OnReply(Reply reply) = 0;
+  // Before OnReply: with this command, its stage has used its share of work.
+  virtual void OnShareUsed() {}
 };
 
 // What became of one proposed command. Source: docs/design.md#retries.
@@ -35,6 +37,7 @@ struct CommandOutcome {
   Error error{ErrorCode::kCancelled, ""};
   NodeId leader = kNoNode;
   std::string script_calls = {};  // with kApplied: what its scripts have called, encoded
+  bool has_used_share = false;    // with kApplied: its stage has, of work or of time
 
   static CommandOutcome Applied(Reply reply) {
     return {.kind = Kind::kApplied, .reply = std::move(reply)};

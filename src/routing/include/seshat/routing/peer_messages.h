@@ -65,6 +65,7 @@ struct ForwardReply {
   std::string message = {};
   std::string script_calls = {};  // as in CommandOutcome, of all commands
   LogIndex last_change = {};      // of the leader's EventLog
+  bool has_used_share = false;    // as in CommandOutcome, of any command
 };
 
 // To a coordinator: is this transaction still open? A ForwardReply with kDone says yes.

@@ -110,6 +110,7 @@ class WriteStage final : public Stage, private LeaderClient {
   // Refuses the commands that need disk space, of which `leader` has none. False: there are none.
   bool RefuseGrowth(NodeId leader, const Reply& error);
   void OnOutcomes(std::vector<CommandOutcome> outcomes);
+  void OnShareUsed();
   // Everything is answered by the leader.
   void FinishForwarded(LogIndex last_change);
   // The same by the coordinator.
