@@ -20,6 +20,7 @@ set(CMAKE_VERIFY_INTERFACE_HEADER_SETS ON)
 option(SESHAT_TESTS "Build the test suite" ON)
 set(SESHAT_SANITIZE "" CACHE STRING "Sanitizers for every target: 'address,undefined', 'thread' or empty")
 option(SESHAT_FUZZERS "Build the libFuzzer targets (clang only)" OFF)
+set(SESHAT_PROFILE "" CACHE STRING "The step of scripts/build-profiled: 'generate', 'use' or empty")
 option(SESHAT_COVERAGE "Instrument for coverage reports" OFF)
 
 include(cmake/Compiler.cmake)

@@ -46,3 +46,13 @@ if(SESHAT_COVERAGE)
   add_compile_options(--coverage)
   add_link_options(--coverage)
 endif()
+if(SESHAT_PROFILE STREQUAL "generate")
+  add_compile_options(-fprofile-generate -fprofile-update=atomic)
+  add_link_options(-fprofile-generate)
+elseif(SESHAT_PROFILE STREQUAL "use")
+  # Code that the training does not run is optimized as usual, instead of for size. So are the
+  # few functions whose control flow differs between the two builds.
+  add_compile_options(-fprofile-use -fprofile-partial-training -fprofile-correction
+                      -Wno-missing-profile -Wno-coverage-mismatch)
+  set(CMAKE_INTERPROCEDURAL_OPTIMIZATION ON)
+endif()
