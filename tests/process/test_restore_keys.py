@@ -63,6 +63,26 @@ def test_all_types_come_back(flushed):
         assert not redis_content.differences(redis_content.content(flushed.client), flushed.content)
 
 
+def test_small_keys_fit_into_the_smallest_command_budget(tmp_path):
+    settings = {**STILL, "SESHAT_LIMITS_COMMAND_BYTES_MAX": str(1 << 20)}
+    with Cluster(tmp_path, 1, environment=settings) as cluster:
+        node = cluster.node(1)
+        client = node.client()
+        with client.pipeline(transaction=False) as pipeline:
+            for i in range(1000):
+                pipeline.rpush(f"list:{i}", "x" * 2000)
+            pipeline.execute()
+        backup = back_up(node, tmp_path / "backups")
+        client.flushall()
+        client.set("list:7", "newer")
+
+        result = restore_keys(backup, node)
+
+        succeeds(result)
+        assert "Restored 999 keys" in result.stdout and client.dbsize() == 1000
+        assert client.get("list:7") == b"newer"
+
+
 @pytest.mark.parametrize("key, pattern", [
     ("own:string", SMALL_KEYS), ("own:short", SMALL_KEYS), ("own:long", LAST_PIECE)])
 def test_a_key_that_a_client_creates_at_the_last_moment_is_kept(flushed, key, pattern):

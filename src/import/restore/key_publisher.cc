@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <ranges>
 #include <set>
 #include <span>
@@ -17,11 +18,15 @@ constexpr std::size_t kQueuedWordsMax = 4096;
 constexpr std::size_t kQueuedBytesMax = std::size_t{1} << 20;
 
 // One transaction. Unless it `replaces` keys, it fails if one of them exists.
-CommandList WholeKeys(std::span<const KeyPart> keys, CommandWords names, bool replaces) {
+CommandList WholeKeys(std::span<const KeyPart> all, const std::set<std::string>& left_out,
+                      bool replaces) {
+  auto keys =
+      all | std::views::filter([&](const KeyPart& key) { return !left_out.contains(key.name); });
   CommandList out;
   out.Add({"MULTI"});
   replaces ? out.Add({"SESHAT.ATOMIC"}) : out.Add({"SESHAT.ATOMIC", "NX"});
-  names.insert(names.begin(), replaces ? "DEL" : "EXISTS");
+  CommandWords names = {replaces ? "DEL" : "EXISTS"};
+  for (const KeyPart& key : keys) names.push_back(key.name);
   out.Add(names);
   CommandWords strings = {"MSET"};
   for (const KeyPart& key : keys) {
@@ -96,16 +101,30 @@ void KeyPublisher::Discard(const KeyPart& last) {
 }
 
 void KeyPublisher::Flush() {
-  while (!queued_.empty()) {
-    const std::uint64_t database = queued_.front().database;
-    CommandWords names(std::from_range, queued_ | std::views::transform(&KeyPart::name));
-    if (!Send(database, WholeKeys(queued_, names, replaces_)).back().IsError()) break;
-    const std::set<std::string> existing(std::from_range, target_.Existing(database, names));
-    for (const std::string& name : existing) Count(database, name, /*existed=*/true);
-    std::erase_if(queued_, [&](const KeyPart& key) { return existing.contains(key.name); });
+  for (std::span rest(queued_); !rest.empty();) {
+    const std::span keys = rest.first(std::min(rest.size(), group_keys_max_));
+    try {
+      PublishTogether(keys);
+      rest = rest.subspan(keys.size());
+    } catch (const ImportFailure& failure) {
+      // The transaction may be too large for the target's limits.
+      if (keys.size() == 1 || failure.IsTemporary()) throw;
+      group_keys_max_ = keys.size() / 2;
+    }
   }
-  totals_.written += std::exchange(queued_, {}).size();
+  queued_.clear();
   queued_words_ = queued_bytes_ = 0;
+}
+
+void KeyPublisher::PublishTogether(std::span<const KeyPart> keys) {
+  const std::uint64_t database = keys.front().database;
+  std::set<std::string> existing;
+  while (existing.size() < keys.size() &&
+         Send(database, WholeKeys(keys, existing, replaces_)).back().IsError()) {
+    const CommandWords names(std::from_range, keys | std::views::transform(&KeyPart::name));
+    existing = {std::from_range, target_.Existing(database, names)};
+  }
+  for (const KeyPart& key : keys) Count(database, key.name, existing.contains(key.name));
 }
 
 std::string KeyPublisher::StagingName(const KeyPart& part, std::uint64_t step) const {

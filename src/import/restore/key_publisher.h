@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -48,6 +49,7 @@ class KeyPublisher {
   void AddTransaction(const KeyPart& part, bool is_last, CommandList& out) const;
   // Leaves only the error of a transaction whose temporary key is missing, or whose key exists.
   std::vector<Reply> Send(std::uint64_t database, const CommandList& commands);
+  void PublishTogether(std::span<const KeyPart> keys);
   void PublishStaged(const KeyPart& last);
   bool Exists(std::uint64_t database, const std::string& name);
   void Count(std::uint64_t database, const std::string& name, bool existed);
@@ -67,6 +69,7 @@ class KeyPublisher {
   std::vector<KeyPart> queued_;  // whole keys of one database
   std::size_t queued_words_ = 0;
   std::size_t queued_bytes_ = 0;
+  std::size_t group_keys_max_ = SIZE_MAX;  // of one transaction; a refusal halves it
 };
 
 }  // namespace seshat
