@@ -56,6 +56,7 @@ void CommandClient::Begin(const std::vector<Command>& commands, Done done) {
 }
 
 void CommandClient::Send(std::string bytes) {
+  if (IsBackedUp() && done_ == nullptr) return;
   reply_bytes_ += 2 * bytes.size();  // the response, and its serialized form
   reply_charge_->Set(reply_bytes_);
   decoder_.Feed(bytes);
@@ -86,7 +87,7 @@ void CommandClient::NoteProgress() {
 void CommandClient::FinishIfComplete() {
   if (done_ == nullptr) return;
   if (!closed_because_.empty()) replies_.resize(wanted_, Reply::Error(closed_because_));
-  if (replies_.size() < wanted_) return;
+  if (replies_.size() < (IsBackedUp() ? 1 : wanted_)) return;
   std::exchange(done_, nullptr)(std::exchange(replies_, {}));
 }
 

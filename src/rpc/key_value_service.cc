@@ -31,6 +31,8 @@ using Command = CommandClient::Command;
 
 // A response of a stream is sent once it has so many bytes.
 constexpr std::size_t kChunkBytes = 256 << 10;
+// A page of a walk ends early once it takes this much memory.
+constexpr std::size_t kPageBytesTarget = 16 << 20;
 constexpr std::uint64_t kPageEntriesMax = 10'000;  // as LIMIT of SESHAT.RANGE
 
 // AUTH and SELECT, where the caller asks for them.
@@ -84,17 +86,24 @@ class RangeCall final : public grpc::ServerWriteReactor<v1::RangeResponse> {
 
   // Pre: the client is logged in, and has selected the database.
   void Begin() {
-    if (request_.page_token().empty()) return ReadRange(request_.after());
-    std::optional<PageToken> token = PageToken::Decode(request_.page_token());
-    if (!token) return Fail(Reply::Error("ERR page_token is not the next_page_token of a page"));
+    if (request_.page_token().empty()) {
+      position_ = {PageToken::NewWalk(), request_.after()};
+      return ReadRange();
+    }
+    std::optional<PageToken> token =
+        PageToken::Decode(request_.page_token(), request_.database(), request_.prefix());
+    if (!token) {
+      return Fail(
+          Reply::Error("ERR page_token is not a next_page_token of this prefix and database"));
+    }
     if (request_.limit() == 0 || request_.limit() > kPageEntriesMax || !request_.after().empty()) {
       return Fail(Reply::Error("ERR page_token needs a limit from 1 to 10000, and no `after`"));
     }
-    const std::shared_ptr<const RangeListing> listing = listings_.Find(token->listing);
-    if (listing != nullptr && listing->IsOf(request_.database(), request_.prefix())) {
-      return ReadValues(listing, *std::move(token));
-    }
-    listings_.HasRoom() ? ListNames(std::move(token->after)) : ReadRange(token->after);
+    position_ = *std::move(token);
+    const std::shared_ptr<const RangeListing> listing = listings_.Find(position_.walk);
+    if (listing != nullptr && listing->Covers(position_.after)) return ReadValues(listing);
+    listings_.Remove(position_.walk);
+    listings_.BeginListing() ? ListNames() : ReadRange();
   }
   void Fail(const Reply& error) { Finish(ToStatus(error, context_)); }
 
@@ -106,51 +115,62 @@ class RangeCall final : public grpc::ServerWriteReactor<v1::RangeResponse> {
   void OnDone() override { delete this; }
 
  private:
-  void ReadRange(const std::string& after) {
-    Command command{"SESHAT.RANGE", request_.prefix(), "AFTER", after};
+  void ReadRange() {
+    Command command{"SESHAT.RANGE", request_.prefix(), "AFTER", position_.after};
     if (request_.limit() > 0) {
       command.insert(command.end(), {"LIMIT", std::to_string(request_.limit())});
     }
     client_->Ask({std::move(command)}, [this](std::vector<Reply> replies) {
       if (replies[0].IsError()) return Fail(replies[0]);
       entries_ = std::move(replies[0].items);
-      if (!entries_.empty() && entries_.size() == request_.limit()) {
-        next_page_token_ = PageToken{.after = entries_.back().items[0].text}.Encode();
-      }
-      WriteNext();
+      if (!entries_.empty()) position_.after = entries_.back().items[0].text;
+      EndPage(/*is_last=*/entries_.empty() || entries_.size() != request_.limit());
     });
   }
 
-  void ListNames(std::string after) {
-    Command command{"SESHAT.RANGE", request_.prefix(), "AFTER",
-                    after,          "NAMES",           std::to_string(RangeListing::kNamesMax)};
-    client_->Ask({std::move(command)}, [this, after](const std::vector<Reply>& replies) {
+  void ListNames() {
+    Command command{"SESHAT.RANGE",  request_.prefix(), "AFTER",
+                    position_.after, "NAMES",           std::to_string(RangeListing::kNamesMax)};
+    client_->Ask({std::move(command)}, [this](const std::vector<Reply>& replies) {
+      const Reply& names = replies[0];
+      const auto listing = names.IsError()
+                               ? nullptr
+                               : std::make_shared<const RangeListing>(position_.after, names.items);
+      listings_.EndListing(position_.walk, listing);
+      if (listing != nullptr) return ReadValues(listing);
       // The names may exceed a limit on memory, or the cluster may be below feature level 5.
-      if (replies[0].error_code() == "ERR") return ReadRange(after);
-      if (replies[0].IsError()) return Fail(replies[0]);
-      const auto listing = std::make_shared<const RangeListing>(
-          request_.database(), request_.prefix(), replies[0].items);
-      ReadValues(listing, {listings_.Add(listing), after});
+      names.error_code() == "ERR" ? ReadRange() : Fail(names);
     });
   }
 
-  void ReadValues(const std::shared_ptr<const RangeListing>& listing, PageToken token) {
-    const std::span<const std::string_view> names = listing->Page(token.after, request_.limit());
-    if (!names.empty()) token.after = names.back();
-    if (!listing->EndsWith(token.after)) next_page_token_ = token.Encode();
-    if (listing->Page(token.after, 1).empty()) listings_.Remove(token.listing);
-    if (names.empty()) return WriteNext();
+  void ReadValues(const std::shared_ptr<const RangeListing>& listing) {
+    const std::span<const std::string_view> names =
+        listing->Page(position_.after, request_.limit());
+    if (names.empty()) return EndPage(/*is_last=*/true);
     std::vector<Command> reads;
     for (const std::string_view name : names) reads.push_back({"SESHAT.GETV", std::string(name)});
+    client_->StopAfter(kPageBytesTarget);
     client_->Ask(std::move(reads), [this, listing, names](std::vector<Reply> values) {
+      // A walk needs no other right than its first page.
+      if (values[0].error_code() == "NOPERM") return ReadRange();
       for (auto [name, value] : std::views::zip(names, values)) {
         if (value.IsNull() || value.error_code() == "WRONGTYPE") continue;
         if (value.IsError()) return Fail(value);
         value.items.insert(value.items.begin(), Reply::Bulk(std::string(name)));
         entries_.push_back(std::move(value));
       }
-      WriteNext();
+      position_.after = names[values.size() - 1];
+      EndPage(listing->EndsWith(position_.after));
     });
+  }
+
+  void EndPage(bool is_last) {
+    if (is_last) {
+      listings_.Remove(position_.walk);
+    } else {
+      next_page_token_ = position_.Encode(request_.database(), request_.prefix());
+    }
+    WriteNext();
   }
 
   void WriteNext() {
@@ -170,6 +190,7 @@ class RangeCall final : public grpc::ServerWriteReactor<v1::RangeResponse> {
   grpc::CallbackServerContext& context_;
   const v1::RangeRequest& request_;
   RangeListings& listings_;
+  PageToken position_;
   std::vector<Reply> entries_;  // as SESHAT.RANGE gives them
   std::size_t next_ = 0;
   std::string next_page_token_;

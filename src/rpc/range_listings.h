@@ -19,14 +19,18 @@
 
 namespace seshat {
 
-// Where a walk continues. It works on any node, which lists the names again if it lacks them.
+// Where a walk continues. It works on any node: each lists the names once, under the walk's id.
 struct PageToken {
-  std::uint64_t listing = 0;  // 0: none
-  std::string after = {};
+  // The id is random, so that no caller can guess the listing of another user.
+  static std::uint64_t NewWalk();
 
-  std::string Encode() const;
-  // Nothing: no node has made these bytes.
-  static std::optional<PageToken> Decode(std::string_view bytes);
+  std::string Encode(std::uint32_t database, std::string_view prefix) const;
+  // Nothing: no node has made these bytes for this range.
+  static std::optional<PageToken> Decode(std::string_view bytes, std::uint32_t database,
+                                         std::string_view prefix);
+
+  std::uint64_t walk = 0;
+  std::string after = {};
 };
 
 // Threads: immutable.
@@ -34,11 +38,12 @@ class RangeListing {
  public:
   static constexpr std::size_t kNamesMax = 250'000;
 
-  // `names` is the reply of SESHAT.RANGE with NAMES kNamesMax.
-  RangeListing(std::uint32_t database, std::string prefix, std::span<const Reply> names);
+  // `names` is the reply of SESHAT.RANGE with AFTER `after` and NAMES kNamesMax.
+  RangeListing(std::string after, std::span<const Reply> names);
 
-  bool IsOf(std::uint32_t database, std::string_view prefix) const {
-    return database == database_ && prefix == prefix_;
+  // Whether it knows what follows this name.
+  bool Covers(std::string_view name) const {
+    return after_ <= name && (is_complete_ || name < names_.back());
   }
   // Up to `count` names that follow `after`.
   std::span<const std::string_view> Page(std::string_view after, std::size_t count) const;
@@ -49,8 +54,7 @@ class RangeListing {
   std::size_t bytes() const { return text_.size() + (names_.size() * sizeof(std::string_view)); }
 
  private:
-  const std::uint32_t database_;
-  const std::string prefix_;
+  const std::string after_;
   std::vector<char> text_;
   std::vector<std::string_view> names_;  // in `text_`
   bool is_complete_ = false;
@@ -59,13 +63,15 @@ class RangeListing {
 // Threads: thread-safe.
 class RangeListings {
  public:
-  // False: a walk has to do without a listing. Evicting one would make the walks take turns at it.
-  bool HasRoom() const SESHAT_EXCLUDES(mutex_);
-  // The id is random, so that no caller can guess the listing of another user.
-  std::uint64_t Add(std::shared_ptr<const RangeListing> listing) SESHAT_EXCLUDES(mutex_);
+  // One listing is made at a time. False: this page has to do without one. Evicting another would
+  // make the walks take turns at it.
+  bool BeginListing() SESHAT_EXCLUDES(mutex_);
+  // Null: it has failed.
+  void EndListing(std::uint64_t walk, std::shared_ptr<const RangeListing> listing)
+      SESHAT_EXCLUDES(mutex_);
   // Null: there is none.
-  std::shared_ptr<const RangeListing> Find(std::uint64_t id) SESHAT_EXCLUDES(mutex_);
-  void Remove(std::uint64_t id) SESHAT_EXCLUDES(mutex_);
+  std::shared_ptr<const RangeListing> Find(std::uint64_t walk) SESHAT_EXCLUDES(mutex_);
+  void Remove(std::uint64_t walk) SESHAT_EXCLUDES(mutex_);
   // Call it once a second. It removes the listings that have not been used for a minute.
   void Tick() SESHAT_EXCLUDES(mutex_);
 
@@ -77,6 +83,7 @@ class RangeListings {
 
   mutable Mutex mutex_;
   std::map<std::uint64_t, Entry> entries_ SESHAT_GUARDED_BY(mutex_);
+  bool is_listing_ SESHAT_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace seshat

@@ -67,7 +67,7 @@ def test_a_walk_with_tokens_has_every_lasting_key_in_order(tmp_path, example, sh
                 client.rpush(names[350], "no string")
                 client.set(names[999], "new")
             # A node that has not made the token must take it too.
-            node = cluster.nodes[page // 20 % 3]
+            node = cluster.nodes[page % 3]
             entries, token = read_page(node, example, limit=30, page_token=token)
             assert not entries.keys() & found.keys() and len(entries) <= 30
             found |= entries
@@ -78,9 +78,30 @@ def test_a_walk_with_tokens_has_every_lasting_key_in_order(tmp_path, example, sh
         assert list(found) == names[:300] + names[400:]
         assert found[names[999]] == b"new"
         assert calls == 2, "the first page, and one listing"
-        for request in {"limit": 1, "page_token": b"x"}, {"page_token": b"\1" + bytes(8)}:
+        _, token = read_page(cluster.nodes[0], example, limit=30)
+        for request in ({"page_token": token}, {"limit": 1, "page_token": token[:-1]},
+                        {"limit": 1, "page_token": token, "database": 1}):
             with pytest.raises(grpc.RpcError, match="page_token"):
                 read_page(cluster.nodes[0], example, **request)
+
+
+def test_a_page_of_large_values_ends_early_and_needs_no_further_right(tmp_path, example):
+    names = [b"p:%03d" % i for i in range(100)]
+    with Cluster(tmp_path, 1) as single:
+        node = single.nodes[0]
+        client = node.client()
+        for name in names:
+            client.set(name, bytes(400_000))
+        for rule, pages_min in ("+@all", 3), ("-seshat.getv", 1):
+            client.execute_command("ACL", "SETUSER", "default", rule)
+            found, token = read_page(node, example, limit=1)
+            pages = 0
+            while token:
+                entries, token = read_page(node, example, limit=1000, page_token=token)
+                found |= entries
+                pages += 1
+
+            assert list(found) == names and pages >= pages_min
 
 
 def test_the_example_clients_read_a_value_above_the_default_limit_of_grpc(tmp_path, example):

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -35,6 +36,10 @@ class CommandClient final : public std::enable_shared_from_this<CommandClient>, 
   // Pre: `commands` are not empty.
   void Ask(std::vector<Command> commands, Done done);
 
+  // Once the replies take this much memory, no further command runs, and `done` gets those that
+  // have come, at least one. Ask must not be called after that. Pre: no Ask is under way.
+  void StopAfter(std::size_t reply_bytes) { reply_bytes_max_ = reply_bytes_ + reply_bytes; }
+
   // Replies are charged to the memory account as long as this lives. `cancel` is called when the
   // account evicts the client. Pre: Ask has not been called.
   void OnEviction(std::function<void()> cancel) { cancel_ = std::move(cancel); }
@@ -48,6 +53,7 @@ class CommandClient final : public std::enable_shared_from_this<CommandClient>, 
   void CloseAfterFlush() override;
   void CutOff(std::string_view reason) override;
   void ResumeReading() override {}
+  bool IsBackedUp() override { return reply_bytes_ > reply_bytes_max_; }
 
   void Begin(const std::vector<Command>& commands, Done done);
   void FinishIfComplete();
@@ -58,6 +64,7 @@ class CommandClient final : public std::enable_shared_from_this<CommandClient>, 
   std::unique_ptr<RequestHandler> handler_;
   std::optional<MemoryCharge> reply_charge_;
   std::size_t reply_bytes_ = 0;
+  std::size_t reply_bytes_max_ = SIZE_MAX;
   RespDecoder decoder_;
   std::string closed_because_;  // an error reply; empty while it is open
   std::size_t wanted_ = 0;
