@@ -117,6 +117,15 @@ Future<CallStatus> ShardTransaction::Lock(ShardScopes scopes, bool waits) {
 
 Future<CallStatus> ShardTransaction::LockAll() {
   const ShardScopes all = calls_.table()->Split({.slots = SlotSet::All(), .texts = true});
+  // A step without effect first, so that no shard is locked while another is busy with a script.
+  v1::ShardStep nothing = StepOf(id_);
+  nothing.set_forget(true);
+  std::map<GroupId, Future<CallResult<Reply>>> probes;
+  for (const auto& [group, scope] : all) probes.emplace(group, calls_.Step(group, nothing));
+  for (const auto& probe : probes) {
+    const CallResult<Reply> reply = co_await probe.second;
+    if (!reply) co_return Fail(probe.first, reply.error());
+  }
   CallStatus locked = co_await Lock(all, /*waits=*/true);
   if (locked) locked = co_await Fetch();
   if (!locked) Abort();

@@ -594,5 +594,23 @@ TEST_F(ShardsTest, AMalformedStepChangesNothing) {
   EXPECT_TRUE(Applied(2).shard.Holds(lost_));
 }
 
+TEST_F(ShardsTest, NoShardIsLockedForADbSizeWhileAnotherTakesNoWrites) {
+  Lock(2, "c", lost_);  // so that the views are pinned again under locks
+  groups_[2]->applies_at_once = false;
+  EXPECT_EQ(client_.Run({"DBSIZE"}), "");
+
+  EXPECT_EQ(other_.Run({"SET", "b", "1"}), "+OK\r\n");
+  EXPECT_TRUE(Applied(1).shard.locks.empty());
+
+  groups_[2]->applies_at_once = true;
+  groups_[2]->ApplyAll();
+  std::string reply;
+  for (int i = 0; i < 1000 && reply.empty(); ++i) {
+    Pass(10);
+    reply = client_.Received();
+  }
+  EXPECT_EQ(reply, ":1\r\n");
+}
+
 }  // namespace
 }  // namespace seshat
