@@ -199,6 +199,9 @@ Reply ReadPart(Transaction& txn, Arguments args) {
   const auto spec = DataCommandTable().Resolve(args.subspan(1));
   RequireSound(spec && Has((*spec)->flags, CommandFlag::kReadOnly));
   txn.LoadApplied();
+  if (const AppliedState& applied = txn.rows().applied(); !txn.budget().is_limited()) {
+    txn.rows().SetBudget(CommandBudget::AtLevel(applied.feature_level, applied.command_bytes_max));
+  }
   Reply part = Reply::Array({Reply::Bulk(txn.rows().applied().shard.foreign.Complement().Encode()),
                              Reply::Integer(static_cast<std::int64_t>(txn.KeyCount()))});
   part.items.push_back((*spec)->run(txn, args.subspan(1)));

@@ -263,6 +263,7 @@ Reply ListCommands(const CommandTable& table, Arguments arguments) {
     return ListIf(table, [&](const CommandSpec& spec) { return HasCategory(spec, operand); });
   }
   if (EqualsIgnoringCase(filter, "pattern")) {
+    if (auto refusal = RefusalOfPattern(operand)) return *std::move(refusal);
     return ListIf(table, [&](const CommandSpec& spec) {
       return MatchesGlob(operand, spec.full_name, LetterCase::kIgnored);
     });

@@ -266,6 +266,8 @@ std::vector<Found> FindPlaces(Transaction& txn, SortedSet& set, const Search& se
     set.Visit(ranks, Direction::kAscending, [&](std::string_view /*member*/, double score) {
       const std::optional<double> distance = search.area.DistanceTo(ToPosition(score));
       if (distance) {
+        constexpr std::uint64_t kStepsOfExactDistance = 100;
+        txn.budget().AddWork(kStepsOfExactDistance);
         txn.Hold(0);
         found.push_back({rank, *distance, found.size()});
       }

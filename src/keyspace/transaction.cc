@@ -372,6 +372,9 @@ void Transaction::ForgetAbsence(std::string_view key) {
 }
 
 void Transaction::Hold(std::size_t bytes, std::size_t elements) {
+  // An element is allocated, and often hashed or sorted.
+  constexpr std::uint64_t kStepsPerElement = 8;
+  budget().AddWork(elements * kStepsPerElement);
   bytes += elements * kElementOverheadBytes;
   budget().Hold(bytes);
   held_bytes_ += bytes;

@@ -84,3 +84,17 @@ def test_the_reads_of_a_client_that_has_left_are_dropped(nodes, other):
         client.execute_command(*read)
 
     assert reads_done() - at_close - 16 < 32
+
+
+def test_no_command_matches_a_quadratic_pattern_without_a_limit(nodes):
+    pattern = "*" + "a?" * 10_000 + "b*"
+    with connect(nodes.nodes[0]) as connection:
+        connection.call("SET", "a" * 60_000, 1)
+        assert "needs more than" in connection.call("KEYS", pattern).text
+        for command in (["PSUBSCRIBE", "a*", pattern], ["PUBSUB", "CHANNELS", pattern],
+                        ["PUBSUB", "SHARDCHANNELS", pattern], ["CONFIG", "GET", pattern],
+                        *(["ACL", "SETUSER", "u", kind + pattern] for kind in "~&"),
+                        ["FUNCTION", "LIST", "LIBRARYNAME", pattern],
+                        ["COMMAND", "LIST", "FILTERBY", "PATTERN", pattern]):
+            assert "at most 512 bytes" in connection.call(*command).text, command[:2]
+        assert not first_error(connection.call("ACL", "SETUSER", "u", "~" + "a" * 1000 + "*"))

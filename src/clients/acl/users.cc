@@ -37,6 +37,12 @@ Result<Reply> Users::SetUser(ScriptRound& round, Arguments arguments) const {
     return Reply::Error("ERR Usernames can't contain spaces or null characters");
   }
   if (name.empty()) return Reply::Error("ERR a user needs a name");
+  for (const std::string_view rule : arguments.subspan(3)) {
+    if (rule.empty() || !std::string_view("~%&(").contains(rule.front())) continue;
+    for (const auto word : std::views::split(rule, ' ')) {  // a selector has several
+      if (auto refusal = RefusalOfPattern(std::string_view(word))) return *std::move(refusal);
+    }
+  }
   SESHAT_TRY_ASSIGN(const std::optional<std::string> known, round.FindText(TextKind::kUser, name));
   UserRules rules = known ? UserRules::Decode(names_, *known) : UserRules(names_);
   if (!known && name == kDefaultUser) {

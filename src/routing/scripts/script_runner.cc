@@ -655,6 +655,7 @@ Reply ScriptRunner::ListLibraries(Arguments arguments) {
       return Reply::Error("ERR library name argument was not given");
     } else {
       pattern = cursor.Next();
+      if (auto refusal = RefusalOfPattern(*pattern)) return *std::move(refusal);
     }
   }
   ReadLibraries();

@@ -82,6 +82,9 @@ Reply SetFailed(std::string_view name, std::string_view why) {
 }
 
 Reply ConfigGet(Session& session, Arguments arguments) {
+  for (const std::string_view pattern : arguments.subspan(2)) {
+    if (auto refusal = RefusalOfPattern(pattern)) return *std::move(refusal);
+  }
   const Subsystems& node = *session.node;
   std::vector<Reply> found;
   for (const auto& [name, value] : Parameters(node)) {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "handlers/node_commands.h"
+#include "seshat/keyspace/error_replies.h"
 
 namespace seshat {
 namespace {
@@ -45,6 +46,11 @@ Reply LastOf(Session& session, std::vector<Reply> replies) {
 template <ChannelKind kKind>
 Reply Subscribe(Session& session, Arguments arguments) {
   auto& names = session.subscriptions[static_cast<std::size_t>(kKind)];
+  if constexpr (kKind == ChannelKind::kPattern) {
+    for (const std::string_view pattern : arguments.subspan(1)) {
+      if (auto refusal = RefusalOfPattern(pattern)) return *std::move(refusal);
+    }
+  }
   if (!session.IsSubscribed()) session.record->subscribed_at = session.node->env.Now();
   std::vector<Reply> replies;
   for (std::string_view name : arguments.subspan(1)) {
@@ -92,6 +98,7 @@ Reply Unsubscribe(Session& session, Arguments arguments) {
 template <ChannelKind kKind>
 Reply Names(Routing& routing, Arguments arguments) {
   const std::string_view pattern = arguments.size() > 2 ? arguments[2] : "*";
+  if (auto refusal = RefusalOfPattern(pattern)) return *std::move(refusal);
   return Reply::Array(BulkItems(routing.clients.subscriptions.Names(kKind, pattern)));
 }
 
@@ -133,6 +140,7 @@ Reply AddCounts(std::span<const Reply> replies) {
 }
 
 Reply UniteNames(std::span<const Reply> replies) {
+  if (replies.front().IsError()) return replies.front();
   std::set<std::string_view> known;
   std::vector<Reply> names;
   for (const Reply& reply : replies) {

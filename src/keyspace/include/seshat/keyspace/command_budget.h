@@ -55,8 +55,10 @@ class CommandBudget {
   std::uint64_t steps() const { return steps_; }
   std::uint64_t steps_left() const { return steps_max_ - steps_; }
   std::uint64_t pattern_steps_left() const { return pattern_steps_left_; }
-  // The steps, and those that it takes to copy the rows that the command holds.
-  std::uint64_t work() const { return steps_ + (bytes_ / kBytesPerStep); }
+  // The steps, those that it takes to copy the rows that the command holds, and those of AddWork.
+  std::uint64_t work() const { return steps_ + (bytes_ / kBytesPerStep) + other_work_; }
+  // Steps that count only towards kStageWorkMax.
+  void AddWork(std::uint64_t steps) { other_work_ += steps; }
 
   // Throws OverBudget unless `bytes` more would fit.
   void Require(std::uint64_t bytes) const {
@@ -98,6 +100,7 @@ class CommandBudget {
   const std::function<void()>* on_large_ = nullptr;
   std::uint64_t bytes_ = 0;
   std::uint64_t steps_ = 0;
+  std::uint64_t other_work_ = 0;
   std::uint64_t json_steps_ = 0;
   std::uint64_t pattern_steps_left_ = std::uint64_t{1} << 56;
   bool is_brief_ = false;

@@ -1,6 +1,7 @@
 // Error replies in Redis's own words, where several commands give them.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -14,6 +15,10 @@ inline constexpr std::string_view kNotAnIntegerText = "ERR value is not an integ
 Reply SyntaxError();
 Reply NotAnInteger();
 Reply WrongArity(std::string_view full_name);  // ERR wrong number of arguments for ...
+
+// For a glob pattern that is matched outside a CommandBudget. Matching one that is not refused
+// takes time in proportion to the text.
+std::optional<Reply> RefusalOfPattern(std::string_view pattern);
 
 // What Redis shows of a client's bytes in an error: it prints them as a C string, so only up to
 // the first zero byte.
