@@ -219,7 +219,11 @@ std::optional<std::string> JobStory::Judge(Request request, const Reply& reply, 
   const bool is_unknown = SaysUnknown(reply);
   const bool is_too_large = reply.text.ends_with("client_output_hard_bytes_max); not applied");
   const bool is_refused = SaysNotApplied(reply) || is_too_large;
-  if (reply.IsError() && (is_unknown ? excuse == JobExcuse::kNone : !is_refused)) {
+  // A shard keeps no refusal under a client's own number, so it cannot rule out that the copy sent
+  // to a lost leader still runs. The client repeats the write, and its jobs are counted as usual.
+  const bool was_refused_again = request.is_numbered && reply.text.ends_with("not be repeated");
+  const bool is_excused = excuse != JobExcuse::kNone || was_refused_again;
+  if (reply.IsError() && (is_unknown ? !is_excused : !is_refused)) {
     return fmt::format("{} of a job answers {}", request.commands.back().front(), reply.text);
   }
   // A refusal says nothing about the earlier attempts of a numbered write.
