@@ -109,6 +109,98 @@ TEST_F(BroadcastTest, MessagesFromOtherNodesDoNotDelayAFirstSubscription) {
   EXPECT_THAT(first_.Received(), testing::HasSubstr("heard"));
 }
 
+// A client of RESP3 may send any command while it is subscribed.
+class LostMessageTest : public BroadcastTest {
+ protected:
+  LostMessageTest() {
+    first_.Run({"HELLO", "3"});
+    first_.Run({"SUBSCRIBE", "a"});
+  }
+  // Node 2 publishes a message, and says that it has sent one before.
+  void PublishAfterALostMessage() {
+    const ForwardRequest request{.group = kFirstDataGroup,
+                                 .commands = {EncodedCommand({"PUBLISH", "a", "later"})},
+                                 .broadcasts = BroadcastCount{7, 1, {}}};
+    node_.service().OnCall(NodeId(2), EncodePeerRequest(request), [](const std::string&) {});
+    node_.loop.Run();
+  }
+  void ApplyUntilIdle() {
+    while (!node_.group->proposals.empty()) {
+      node_.group->ApplyAll();
+      node_.loop.Run();
+    }
+  }
+
+  const std::string job_ = "*2\r\n$1\r\nq\r\n$3\r\njob\r\n";
+};
+
+TEST_F(LostMessageTest, AnIdleSubscriberIsClosedBeforeALaterMessage) {
+  PublishAfterALostMessage();
+
+  EXPECT_TRUE(first_.closed);
+  EXPECT_EQ(first_.Received(), "");
+}
+
+TEST_F(LostMessageTest, AWriteInFlightIsAnsweredButNoLaterMessageArrives) {
+  second_.Run({"RPUSH", "q", "job"});
+  node_.group->applies_at_once = false;
+  first_.Run({"LPOP", "q"});
+
+  PublishAfterALostMessage();
+  EXPECT_FALSE(first_.closed);
+  ApplyUntilIdle();
+
+  EXPECT_EQ(first_.Received(), "$3\r\njob\r\n");
+  EXPECT_TRUE(first_.closed);
+}
+
+TEST_F(LostMessageTest, ABlockedSubscriberGetsAnElementThatWasPoppedForIt) {
+  first_.Run({"BLPOP", "q", "0"});
+  node_.group->applies_at_once = false;
+  second_.Run({"RPUSH", "q", "job"});
+
+  PublishAfterALostMessage();
+  EXPECT_FALSE(first_.closed);
+  ApplyUntilIdle();
+
+  EXPECT_EQ(first_.Received(), job_);
+  EXPECT_TRUE(first_.closed);
+}
+
+TEST_F(LostMessageTest, ASubscriberThatBlocksAfterTheLossLosesNoElement) {
+  node_.group->applies_at_once = false;
+  first_.Run({"BLPOP", "q", "0"});
+  PublishAfterALostMessage();
+  node_.group->ApplyAll();
+  second_.Run({"RPUSH", "q", "job"});
+  EXPECT_FALSE(first_.closed);
+
+  ApplyUntilIdle();
+
+  EXPECT_EQ(first_.Received(), job_);
+  EXPECT_TRUE(first_.closed);
+}
+
+TEST_F(LostMessageTest, ABlockedSubscriberLeavesItsQueueAndIsClosed) {
+  first_.Run({"BLPOP", "q", "0"});
+
+  PublishAfterALostMessage();
+
+  EXPECT_TRUE(first_.closed);
+  EXPECT_EQ(first_.Received(), "");
+  EXPECT_EQ(node_.group->machine->info()->waiting_clients, 0U);
+}
+
+TEST_F(LostMessageTest, ABlockedSubscriberIsClosedEvenIfItsShardDoesNotAnswer) {
+  first_.Run({"BLPOP", "q", "0"});
+  node_.group->applies_at_once = false;
+
+  PublishAfterALostMessage();
+  node_.loop.Advance(ServiceOptions().leaderless_wait);
+
+  EXPECT_TRUE(first_.closed);
+}
+
 // Nodes 2 and 3 have said that they have no subscribers, and answer only when a test says so.
 class SlowNodesTest : public BroadcastTest {
  protected:
@@ -232,6 +324,16 @@ TEST_F(SlowNodesTest, TheCountOfASenderThatHasStoppedIsPassedOnWithinATickOfItsQ
 TEST_F(SlowNodesTest, QuitLosesNoHeldReply) {
   EXPECT_THAT(first_.Pipeline({{"SUBSCRIBE", "a"}, {"QUIT"}}),
               testing::ContainsRegex("subscribe.*OK"));
+}
+
+TEST_F(SlowNodesTest, ALostMessageLosesNoHeldReply) {
+  EXPECT_EQ(first_.Run({"SUBSCRIBE", "a"}), "");
+
+  Tell({NodeId(2), 7, 6, false, {BroadcastCount{7, 1, {}}}});
+  node_.loop.Run();
+
+  EXPECT_THAT(first_.Received(), testing::HasSubstr("subscribe"));
+  EXPECT_TRUE(first_.closed);
 }
 
 TEST_F(SlowNodesTest, ANodeSaysWhenItsLastSubscriberIsGoneAndAnnouncesTheNext) {

@@ -348,7 +348,7 @@ void ClientConnection::Obey(ClientOrder order) {
     case ClientOrder::kEvict:
       return CutOff("it holds memory that other clients are waiting for (mem_clients_limit)");
     case ClientOrder::kCloseForLostMessages:
-      return CutOff("it may have missed messages, because its node was cut off or too slow");
+      return CloseForLostMessages();
     case ClientOrder::kNoteServed:
       return memory()->NoteServed();
     case ClientOrder::kCheckSubscriptions:
@@ -375,6 +375,16 @@ void ClientConnection::Obey(ClientOrder order) {
   }
 }
 
+// The replies that the client still awaits may hold the only copies of elements.
+void ClientConnection::CloseForLostMessages() {
+  if (std::exchange(has_lost_messages_, true)) return;
+  closing_ = true;
+  session_.EndSubscriptions();
+  replies_.DropMessages();
+  LeaveQueueIfLeaving();
+  if (IsIdle()) Close();
+}
+
 void ClientConnection::SetBlocked(bool is_blocked) {
   session_.record->SetBlockedCommand(is_blocked ? last_blocking_ : nullptr);
   is_blocked ? replies_.RemoveInFlight(1) : replies_.AddInFlight(1);
@@ -383,9 +393,11 @@ void ClientConnection::SetBlocked(bool is_blocked) {
 }
 
 void ClientConnection::LeaveQueueIfLeaving() {
-  if (!node_.feeds.is_leaving()) return;
+  const bool is_node_leaving = node_.feeds.is_leaving();
+  if (!is_node_leaving && !has_lost_messages_) return;
   leaves_queue_ = blocked_.is_waiting();
-  blocked_.IfStillInShard(node_.env.Now() + kLeaveQueueTimeout, [this] { Close(); });
+  const Duration timeout = is_node_leaving ? kLeaveQueueTimeout : node_.env.options.leaderless_wait;
+  blocked_.IfStillInShard(node_.env.Now() + timeout, [this] { Close(); });
   blocked_.Stop(is_pipelining_ ? WaitingEnd::kTimeout : WaitingEnd::kError);
 }
 
@@ -409,7 +421,8 @@ bool ClientConnection::KeepsAccess() const {
 void ClientConnection::Close() {
   closing_ = true;
   replies_.ReleaseOutput();
-  sink_.CloseAfterFlush();
+  if (!has_lost_messages_) return sink_.CloseAfterFlush();
+  sink_.CutOff("it may have missed messages, because its node was cut off or too slow");
 }
 
 void ClientConnection::CutOff(std::string_view reason) {
@@ -425,7 +438,7 @@ void ClientConnection::Flush() {
   }
   replies_.Flush();
   ChargeMemory();
-  if (closing_ && dispatcher_.stage() == nullptr && !closed_) {
+  if (closing_ && dispatcher_.stage() == nullptr && !leaves_queue_ && !closed_) {
     replies_.RemoveInFlight(replies_.in_flight());
     Close();
   }

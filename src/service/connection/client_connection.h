@@ -65,14 +65,17 @@ class ClientConnection final : public RequestHandler, private StageOwner {
 
   // A blocked command does not count as in flight.
   void SetBlocked(bool is_blocked);
-  // If the node is leaving, ends the wait through the log, so that an element that was popped
-  // meanwhile still reaches the client. If there is none, the connection closes without a reply.
-  // In a pipeline the command times out instead, so that the client keeps the other replies.
+  // If the node is leaving or the client has lost messages, ends the wait through the log, so that
+  // an element that was popped meanwhile still reaches the client. If there is none, the connection
+  // closes without a reply. In a pipeline the command times out instead, so that the client keeps
+  // the other replies.
   void LeaveQueueIfLeaving();
   // At the end of a wait: whether the node's leaving may have caused it.
   bool TakeLeftQueue();
   // After a change of its user: whether it may go on listening, monitoring or waiting.
   bool KeepsAccess() const;
+  // Delivers no further message, and closes after the replies to the commands that have begun.
+  void CloseForLostMessages();
   void Close();
   void CutOff(std::string_view reason);
   // Sends what has been answered, and closes if that was the last.
@@ -103,6 +106,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   bool closed_ = false;
   bool is_pipelining_ = false;  // the latest request came before the reply to an earlier one
   bool leaves_queue_ = false;   // LeaveQueueIfLeaving has stopped the current wait
+  bool has_lost_messages_ = false;
 };
 
 }  // namespace seshat
