@@ -105,9 +105,16 @@ void LocalClients::DisconnectSubscribers(MonotonicTime time) const {
   if (subscriptions.empty()) return;
   for (const auto& client : registry.All()) {
     if (client->IsSubscribed() && client->subscribed_at.load() <= time) {
-      client->Give(ClientOrder::kCloseForLostMessages);
+      CloseForLostMessages(*client);
     }
   }
+}
+
+void LocalClients::CloseForLostMessages(const ClientRecord& client) const {
+  const std::shared_ptr<Inbox> inbox = client.GetInbox();
+  if (inbox == nullptr) return;
+  subscriptions.Mute(*inbox);
+  inbox->Put(ClientOrder::kCloseForLostMessages);
 }
 
 std::optional<Reply> LocalClients::BusyReply() const {

@@ -25,8 +25,13 @@ constexpr std::uint64_t BitsOf(std::string_view letters) {
 std::size_t SendToAll(const std::vector<std::shared_ptr<Inbox>>& inboxes,
                       std::vector<Reply> message) {
   const auto shared = std::make_shared<const Reply>(Reply::Push(std::move(message)));
-  for (const std::shared_ptr<Inbox>& inbox : inboxes) inbox->Put(shared);
-  return inboxes.size();
+  std::size_t receivers = 0;
+  for (const std::shared_ptr<Inbox>& inbox : inboxes) {
+    if (inbox->is_muted()) continue;
+    inbox->Put(shared);
+    ++receivers;
+  }
+  return receivers;
 }
 
 }  // namespace
@@ -49,6 +54,11 @@ void Subscriptions::Remove(ChannelKind kind, std::string_view name,
   SESHAT_CHECK(found != names.end());
   std::erase(found->second, inbox);
   if (found->second.empty()) names.erase(found);
+}
+
+void Subscriptions::Mute(Inbox& inbox) const {
+  MutexLock lock(mutex_);
+  inbox.Mute();
 }
 
 std::size_t Subscriptions::Publish(ChannelKind kind, std::string_view channel,

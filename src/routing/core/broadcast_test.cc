@@ -116,13 +116,17 @@ class LostMessageTest : public BroadcastTest {
     first_.Run({"HELLO", "3"});
     first_.Run({"SUBSCRIBE", "a"});
   }
-  // Node 2 publishes a message, and says that it has sent one before.
-  void PublishAfterALostMessage() {
+  // Node 2 publishes a message, and says that it has sent one before. Gives this node's answer.
+  ForwardReply PublishAfterALostMessage() {
     const ForwardRequest request{.group = kFirstDataGroup,
                                  .commands = {EncodedCommand({"PUBLISH", "a", "later"})},
                                  .broadcasts = BroadcastCount{7, 1, {}}};
-    node_.service().OnCall(NodeId(2), EncodePeerRequest(request), [](const std::string&) {});
+    ForwardReply answer;
+    node_.service().OnCall(NodeId(2), EncodePeerRequest(request), [&](const std::string& bytes) {
+      answer = DecodeForwardReply(bytes).value();
+    });
     node_.loop.Run();
+    return answer;
   }
   void ApplyUntilIdle() {
     while (!node_.group->proposals.empty()) {
@@ -134,8 +138,8 @@ class LostMessageTest : public BroadcastTest {
   const std::string job_ = "*2\r\n$1\r\nq\r\n$3\r\njob\r\n";
 };
 
-TEST_F(LostMessageTest, AnIdleSubscriberIsClosedBeforeALaterMessage) {
-  PublishAfterALostMessage();
+TEST_F(LostMessageTest, AnIdleSubscriberIsClosedAndNotCountedForALaterMessage) {
+  EXPECT_THAT(PublishAfterALostMessage().replies, testing::ElementsAre(":0\r\n"));
 
   EXPECT_TRUE(first_.closed);
   EXPECT_EQ(first_.Received(), "");

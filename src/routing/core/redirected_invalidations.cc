@@ -58,7 +58,7 @@ Future<Reply> RedirectedInvalidations::SendAll(Route route) {
     }
     if (!exists && calls_.Now() >= gives_up_at) {
       const auto tracker = calls_.routing().clients.registry.Find(route.first);
-      if (tracker != nullptr) tracker->Give(ClientOrder::kCloseForLostMessages);
+      if (tracker != nullptr) calls_.routing().clients.CloseForLostMessages(*tracker);
       break;
     }
     bool is_broken = false;

@@ -379,8 +379,6 @@ void ClientConnection::Obey(ClientOrder order) {
 void ClientConnection::CloseForLostMessages() {
   if (std::exchange(has_lost_messages_, true)) return;
   closing_ = true;
-  session_.EndSubscriptions();
-  replies_.DropMessages();
   LeaveQueueIfLeaving();
   if (IsIdle()) Close();
 }

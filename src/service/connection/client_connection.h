@@ -74,7 +74,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   bool TakeLeftQueue();
   // After a change of its user: whether it may go on listening, monitoring or waiting.
   bool KeepsAccess() const;
-  // Delivers no further message, and closes after the replies to the commands that have begun.
+  // Closes after the replies to the commands that have begun.
   void CloseForLostMessages();
   void Close();
   void CutOff(std::string_view reason);

@@ -108,7 +108,6 @@ void ReplyWriter::Deliver(const Reply& message, bool awaits_reply) {
   if (!message.items.empty()) kind = message.items.front().text;
   const bool is_invalidation = kind == "invalidate";
   if (is_invalidation && awaits_reply) return Hold(message);
-  if (drops_messages_ && !is_invalidation) return;
   std::string bytes;
   if (session_.version == RespVersion::kResp3 ||
       (!is_invalidation && kind != "tracking-redir-broken")) {

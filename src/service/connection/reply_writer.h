@@ -39,8 +39,6 @@ class ReplyWriter {
   // if `awaits_reply`, it is held until SendHeldMessages.
   void Deliver(const Reply& message, bool awaits_reply);
   void SendHeldMessages();
-  // From now on, Deliver passes on only invalidations.
-  void DropMessages() { drops_messages_ = true; }
 
  private:
   // A reply that is yet to be counted.
@@ -67,7 +65,6 @@ class ReplyWriter {
   std::vector<Done> done_;
   std::vector<Reply> held_messages_;
   std::size_t held_bytes_ = 0;
-  bool drops_messages_ = false;
 };
 
 }  // namespace seshat

@@ -1,6 +1,7 @@
 // Inbox: the way to a client's connection from anywhere else in this node.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <string>
@@ -63,12 +64,16 @@ class Inbox : public std::enable_shared_from_this<Inbox> {
   }
   // Nothing is delivered any more.
   void Close() { deliver_ = nullptr; }
+  // See Subscriptions::Mute.
+  void Mute() { is_muted_ = true; }
+  bool is_muted() const { return is_muted_; }
 
  private:
   const Post post_;
   Deliver deliver_;
   const Obey obey_;
   ReplySink* const sink_;
+  std::atomic<bool> is_muted_{false};
 };
 
 }  // namespace seshat

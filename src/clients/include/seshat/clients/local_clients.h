@@ -60,6 +60,8 @@ struct LocalClients {
   void ResumeClients() const;
   // Disconnects the clients that were subscribed at `time`, when a message may have been lost.
   void DisconnectSubscribers(MonotonicTime time) const;
+  // The client gets no further message, and is closed after the replies that it awaits.
+  void CloseForLostMessages(const ClientRecord& client) const;
   // BUSY, while a script on this node has run for longer than busy-reply-threshold.
   std::optional<Reply> BusyReply() const;
 

@@ -38,6 +38,8 @@ class Subscriptions {
       SESHAT_EXCLUDES(mutex_);
   void Remove(ChannelKind kind, std::string_view name, const std::shared_ptr<Inbox>& inbox)
       SESHAT_EXCLUDES(mutex_);
+  // Every message that Publish has counted for the client is in its inbox, and no other follows.
+  void Mute(Inbox& inbox) const SESHAT_EXCLUDES(mutex_);
 
   // How many clients get it. A client gets it once for each subscription that fits.
   std::size_t Publish(ChannelKind kind, std::string_view channel, std::string_view text)
