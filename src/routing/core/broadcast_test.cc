@@ -109,7 +109,7 @@ TEST_F(BroadcastTest, MessagesFromOtherNodesDoNotDelayAFirstSubscription) {
   EXPECT_THAT(first_.Received(), testing::HasSubstr("heard"));
 }
 
-// A client of RESP3 may send any command while it is subscribed.
+// A RESP3 client may send any command while it is subscribed.
 class LostMessageTest : public BroadcastTest {
  protected:
   LostMessageTest() {

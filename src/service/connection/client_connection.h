@@ -70,7 +70,7 @@ class ClientConnection final : public RequestHandler, private StageOwner {
   // closes without a reply. In a pipeline the command times out instead, so that the client keeps
   // the other replies.
   void LeaveQueueIfLeaving();
-  // At the end of a wait: whether the node's leaving may have caused it.
+  // At the end of a wait: whether LeaveQueueIfLeaving may have caused it.
   bool TakeLeftQueue();
   // After a change of its user: whether it may go on listening, monitoring or waiting.
   bool KeepsAccess() const;
