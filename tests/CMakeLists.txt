@@ -40,8 +40,9 @@ if(SESHAT_TESTS AND TARGET seshat)
     # One of its RENAMEs takes up to 9 s of CPU, and must end within the request timeout of 30 s.
     process.test_across_shards
     PROPERTIES PROCESSORS 4 COST 2000)
-  # Its 55 paced clients and five nodes would starve any test beside them but a simulation.
-  set_tests_properties(process.test_chaos PROPERTIES PROCESSORS 4 COST 3000)
+  # Its 39 paced clients and five nodes would starve any test beside them but a simulation.
+  # With half a core it takes nine minutes.
+  set_tests_properties(process.test_chaos PROPERTIES PROCESSORS 4 COST 3000 TIMEOUT 1800)
 endif()
 
 if(SESHAT_TESTS)

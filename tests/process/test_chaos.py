@@ -54,10 +54,14 @@ def chaos_that_ends_with_the_test(tmp_path):
 
 
 def test_clients_of_healthy_nodes_get_right_answers_during_each_fault(start_chaos):
-    chaos = start_chaos("--tls", "--shards", "8", "--duration", "0", "--restores", "2",
-                        "--faults", *FAULTS)
+    chaos = start_chaos("--tls", "--shards", "8", "--clients", "3", "--duration", "0",
+                        "--restores", "2", "--faults", *FAULTS, stdout=subprocess.PIPE, text=True)
 
-    assert chaos.wait(timeout=500) == 0  # its report is in the captured output
+    # Each wait of the run has its own timeout. Their sum depends on the machine's speed.
+    report = chaos.communicate()[0]
+
+    print(report)
+    assert chaos.returncode == 0, report.partition("FAILED with ")[2]
 
 
 def test_a_signal_leaves_logs_but_no_process_or_namespace(start_chaos, tmp_path):

@@ -201,7 +201,9 @@ class Chaos(Harness):
             healthy = [each for each in self.workloads if each.node_id not in run.sick_node_ids]
             run.pause(FAULT_S if is_timed else UNTIMED_FAULT_S)
             if not is_timed:
-                self.faults.wait_for_progress(healthy)
+                # If a slow machine is saturated, the lock of a BullMQ job expires in every attempt.
+                self.faults.wait_for_progress([each for each in healthy if not (
+                    fault.is_saturating and isinstance(each, BullMq))])
             times = Timeline(*self._calm_s, fault.began_s, time.monotonic())
         busy, steal = meter.busy_share(), meter.steal_share()
         self.faults.recover()

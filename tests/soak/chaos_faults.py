@@ -43,6 +43,7 @@ class Injection:
     target: str
     pause_s_max: float | None = PAUSE_S_MAX  # None exempts the fault from the 3 s rule
     began_s: float = dataclasses.field(default_factory=time.monotonic)
+    is_saturating: bool = False
 
 
 Fault = Iterator[Injection]
@@ -168,14 +169,14 @@ class ChaosFaults(Faults):
 
     def saturate(self) -> Fault:
         with self._busy_workers(self.nodes.members, POLLED):
-            yield Injection("all nodes", pause_s_max=None)
+            yield Injection("all nodes", pause_s_max=None, is_saturating=True)
 
     def saturate_and_kill_leader(self) -> Fault:
         """The leader is that of the one queue which all busy workers use."""
         queue = self.random.choice(POLLED)
         kill = self.kill(self._node(self._shard_of(queue)["leader"]))
         with self._busy_workers(self.nodes.members, [queue]):
-            yield dataclasses.replace(next(kill), pause_s_max=None)
+            yield dataclasses.replace(next(kill), pause_s_max=None, is_saturating=True)
         next(kill, None)
 
     def two_faults(self) -> Fault:
