@@ -57,7 +57,7 @@ def test_clients_of_healthy_nodes_get_right_answers_during_each_fault(start_chao
     chaos = start_chaos("--tls", "--shards", "8", "--clients", "3", "--duration", "0",
                         "--restores", "2", "--faults", *FAULTS, stdout=subprocess.PIPE, text=True)
 
-    # Each wait of the run has its own timeout. Their sum depends on the machine's speed.
+    # The run's length depends on the machine's speed, so only CTest limits it.
     report = chaos.communicate()[0]
 
     print(report)

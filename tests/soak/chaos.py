@@ -201,7 +201,7 @@ class Chaos(Harness):
             healthy = [each for each in self.workloads if each.node_id not in run.sick_node_ids]
             run.pause(FAULT_S if is_timed else UNTIMED_FAULT_S)
             if not is_timed:
-                # If a slow machine is saturated, the lock of a BullMQ job expires in every attempt.
+                # On a slow, saturated machine, a BullMQ job can take longer than its lock lasts.
                 self.faults.wait_for_progress([each for each in healthy if not (
                     fault.is_saturating and isinstance(each, BullMq))])
             times = Timeline(*self._calm_s, fault.began_s, time.monotonic())
@@ -245,7 +245,8 @@ def parse_options() -> argparse.Namespace:
                         help="require TLS of peers, clients and operators, also after a restore")
     parser.add_argument("--no-time-limits", action="store_true",
                         help="for busy machines and sanitizers: instead of the 3 s rule, a fault "
-                             "lasts until all clients of healthy nodes have made progress")
+                             "lasts until all clients of healthy nodes have made progress, except "
+                             "BullMQ if the fault saturates the CPU")
     parser.add_argument("--timeout", type=float, default=120, metavar="SECONDS",
                         help="for any one operation, and for a workload without progress")
     options = parse_arguments(parser)
