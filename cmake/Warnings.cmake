@@ -14,6 +14,8 @@ endif()
 
 if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
   add_compile_options(-Wthread-safety -Werror=thread-safety)
+  # Unlike GCC, clang reports that RapidCheck's templates use std::aligned_storage.
+  add_compile_options(-Wno-deprecated-declarations)
   # Asio 1.22 does not recognise clang's standard coroutines by itself.
   add_compile_definitions(ASIO_HAS_CO_AWAIT ASIO_HAS_STD_COROUTINE)
 else()
