@@ -35,17 +35,24 @@ std::size_t PlaceOfTree(std::string_view value) {
   return (value[0] & kHasExpiry) != 0 ? 17 : 9;
 }
 
-// Each key of these slots with its pages, without what each shard numbers by itself.
+// Each key of these slots with its pages and its entries in the expiry index, without what each
+// shard numbers by itself.
 Rows ContentOfSlots(const SlotSet& slots, const Rows& rows) {
   const Result<AppliedState> applied = DecodeAppliedState(rows.at(std::string(kAppliedRowKey)));
   SESHAT_CHECK(applied.has_value());
   Rows content;
   for (const auto& [key, value] : rows) {
-    if (KindOf(key) > RowKind::kMembers || !slots.Contains(SlotOfRow(key))) continue;
+    const Result<RowKeyParts> parts = ParseRowKey(key);
+    if (!parts) break;  // the group's own rows
+    if (parts->kind == RowKind::kPage || !slots.Contains(SlotOf(parts->user_key))) continue;
     const int place = DatabaseOf(key);
     if (!applied->places.Contains(place)) continue;  // garbage
-    std::string& bytes = content[fmt::format("{} of database {}", UserKeyOf(key),
+    std::string& bytes = content[fmt::format("{} of database {}", parts->user_key,
                                              applied->places.DatabaseAt(place))];
+    if (parts->kind == RowKind::kExpiry) {
+      bytes += fmt::to_string(parts->expires_at.value);
+      continue;
+    }
     const std::size_t at = PlaceOfTree(value);
     bytes += std::string(value).erase(at, at == 0 ? 0 : sizeof(std::uint64_t));
     if (at == 0) continue;
