@@ -366,7 +366,7 @@ class ChaosFaults(Faults):
     def _busy_workers(self, nodes: list[Node], queues: Sequence[str]) -> Iterator[None]:
         """Saturates the CPU with jobs. Enters when every worker has begun to take jobs."""
         workers = []
-        for node in nodes * BUSY_WORKERS_PER_NODE:
+        for node in nodes * (1 if self.nodes.is_sanitized else BUSY_WORKERS_PER_NODE):
             number = next(self._worker_numbers)
             workers.append(BusyWorker(self.run, self._jobs, number, queues[number % len(queues)]))
             workers[-1].pin(node.id)

@@ -45,8 +45,8 @@ class FaultyNodeSet(NodeSet):
         self.reply_rules: list[ReplyRule] = []  # of every process so far
         self._machines: dict[Node, Machine] = {}
         self._spare_machines: list[Machine] = []
-        self._is_capped = not has_sanitizer(cluster.BINARY)  # which maps terabytes
-        if not self._is_capped:
+        self.is_sanitized = has_sanitizer(cluster.BINARY)
+        if self.is_sanitized:  # a sanitizer maps terabytes
             self.resident_bytes_max = math.inf
         self._secret = directory / "secret"
         self._secret.write_text("s" * 32)
@@ -68,7 +68,8 @@ class FaultyNodeSet(NodeSet):
             setattr(node, name, getattr(machine, name))
         if self._certificates:
             node.tls_flags = self._certificates.flags(node.internal_host)
-        node.command = [*machine.command, *(node.command if self._is_capped else DIES_WITH_PARENT)]
+        node.command = [*machine.command,
+                        *(DIES_WITH_PARENT if self.is_sanitized else node.command)]
         node.extra += ["--cluster-secret-file", str(self._secret), "--protected-mode", "no",
                        "--archive", str(self.archive)]
         self.disks.attach(node)
