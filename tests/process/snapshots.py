@@ -140,9 +140,14 @@ def assert_all_agree(cluster):
     equal digests, and nothing is damaged."""
     for node in cluster.nodes:
         node.client(socket_timeout=30).dbsize()  # answered once all that is committed is applied
-    # A snapshot flushes what is applied, and has its index in the name.
-    wait_until(lambda: len({take(node).rpartition("-")[2] for node in cluster.nodes}) == 1, 60,
-               "snapshots of one moment")
+
+    def flush_at_one_index():
+        before = {node.group()["applied"] for node in cluster.nodes}
+        for node in cluster.nodes:
+            take(node)  # flushes what is applied
+        return len(before | {node.group()["applied"] for node in cluster.nodes}) == 1
+
+    wait_until(flush_at_one_index, 60, "snapshots of one moment")
     for node in cluster.nodes:
         node.process.kill()
     for node in cluster.nodes:
