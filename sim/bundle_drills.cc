@@ -386,28 +386,28 @@ void ValueOverBudget(Drill& drill, const Cast& cast) {
                "an MSET over its budget is applied in only one shard: " + count.text);
 }
 
-// A small pipeline writes 40 MiB in one shard, which is more than one step may do.
+// A small pipeline computes the digest of a sparse string ten times, which is more work than one
+// step of a shard may do.
 void LongRun(Drill& drill, const Cast& cast) {
-  constexpr std::size_t kElements = 4096;
-  constexpr std::size_t kElementBytes = 1024;
+  constexpr std::size_t kValueBytes = 32 << 20;
   constexpr std::size_t kWrites = 10;
-  std::string array = "[0";
-  for (std::size_t i = 1; i < kElements; ++i) array += ",0";
-  drill.Ask(cast.sender, {{"JSON.SET", cast.a, "$", array + "]"}});
+  const std::string other_digest(16, '0');
+  drill.Ask(cast.sender, {{"SETRANGE", cast.a, fmt::to_string(kValueBytes), "v"}});
   std::vector<CommandText> pipeline;
   for (std::size_t i = 0; i < kWrites; ++i) {
     if (i % (kWrites / 2) == 0) pipeline.push_back({"INCR", cast.b});
-    pipeline.push_back({"JSON.SET", cast.a, "$[*]", fmt::format("\"{:0{}}\"", i, kElementBytes)});
+    pipeline.push_back({"DELEX", cast.a, "IFDEQ", other_digest});
   }
   pipeline.push_back({"DEL", cast.a});
-  const Drill::Trap& parks = drill.Set(Drill::Action::kCount, [](const Drill::Message& message) {
-    return message.step.park().size() > kWrites * kElementBytes;
+  const Drill::Trap& parks = drill.Set(Drill::Action::kCount, [&](const Drill::Message& message) {
+    auto between_writes = std::views::split(message.step.park(), other_digest);
+    return std::cmp_greater(std::ranges::distance(between_writes), kWrites);
   });
   const Drill::Trap& runs = drill.Set(Drill::Action::kCount, [&](const Drill::Message& message) {
     return message.step.has_run() && message.shard == cast.shard_a;
   });
   drill.Ask(cast.sender, std::move(pipeline));
-  drill.Expect(parks.caught == 0 || runs.caught != 1, "one step of a shard writes 40 MiB");
+  drill.Expect(parks.caught == 0 || runs.caught != 1, "one step of a shard does not pause");
 }
 
 struct DrillSpec {
