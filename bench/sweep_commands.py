@@ -18,6 +18,7 @@ MEDIAN_MAX, DATA_COMMAND_MAX, INFO_MAX = 1.3, 4, 5
 ROUNDS, ROUNDS_MAX = 2, 5
 # A round calls a command that goes through its data often enough to visit this many elements.
 ROUND_ELEMENTS = 10_000
+SERVER_CASES_SIZE = 100  # they do not depend on the data, and some take a number for a slot
 REDIS_SETTINGS = {"auto-aof-rewrite-percentage": "0", "enable-debug-command": "local"}
 
 
@@ -95,7 +96,7 @@ def sweep_commands(directory: pathlib.Path, sizes: Sequence[int], only: str,
                    interfaces: Sequence[Interface]) -> list[str]:
     """Prints the table, and returns what is over its ceiling."""
     print(f"{'case':56} {'size':>7} {'':6} {'CPU us':>10} {'of peer':>10} {'ratio':>6}")
-    nodes = [*((min(sizes), mode, cases) for mode, cases in SERVER_CASES.items()),
+    nodes = [*((SERVER_CASES_SIZE, mode, cases) for mode, cases in SERVER_CASES.items()),
              *((size, "standalone", DATA_CASES) for size in sizes)]
     rows = []
     for number, (size, mode, cases) in enumerate(nodes):
