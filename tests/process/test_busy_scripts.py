@@ -191,3 +191,14 @@ def test_a_script_finishes_while_keys_keep_expiring(nodes):
 
     assert client.eval("for i = 1, 2e7 do end return redis.call('incr', KEYS[1])", 1, "k") == 1
     assert client.exists("{k}7999")
+
+
+def test_a_script_that_runs_too_long_is_undone_and_names_the_limit(tmp_path):
+    settings = {"SESHAT_LIMITS_REQUEST_MS_MAX": "2000"}
+    with Cluster(tmp_path, count=1, environment=settings) as cluster:
+        client = Connection(cluster.nodes[0])
+
+        reply = client.run("EVAL", WRITE_FOREVER, 1, "k")
+
+        assert reply == "Script killed after limits.request_ms_max; not applied"
+        assert client.run("GET", "k") is None

@@ -35,6 +35,7 @@ void RunningScript::Begin(ScriptKind kind, std::string_view name, Arguments comm
   command_.assign(command.begin(), command.end());
   counts_ = counts;
   since_ = now;
+  is_overdue_ = false;
   stop_.store(all_stop_, std::memory_order_relaxed);
   runs_.store(true, std::memory_order_relaxed);
 }
@@ -51,11 +52,20 @@ bool RunningScript::Kill(ScriptKind kind) {
   return true;
 }
 
-void RunningScript::KillLoading(MonotonicTime now, Duration limit) {
+void RunningScript::KillIfOverdue(MonotonicTime now, Duration limit) {
+  constexpr Duration kLoadingMax = std::chrono::milliseconds(500);  // as in Redis
+  if (!runs()) return;
   const MutexLock lock(mutex_);
-  if (runs_.load(std::memory_order_relaxed) && command_.empty() && now - since_ > limit) {
+  if (!runs()) return;
+  is_overdue_ = now - since_ >= limit;
+  if (is_overdue_ || (command_.empty() && now - since_ > kLoadingMax)) {
     stop_.store(true, std::memory_order_relaxed);
   }
+}
+
+bool RunningScript::is_overdue() const {
+  const MutexLock lock(mutex_);
+  return is_overdue_;
 }
 
 void RunningScript::StopAll() {

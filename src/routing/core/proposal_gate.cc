@@ -150,13 +150,8 @@ bool ProposalGate::PassOrHold(Batch& batch) {
 }
 
 void ProposalGate::Tick() {
-  constexpr Duration kLoadingMax = std::chrono::milliseconds(500);  // as in Redis
-  RunningScript& script = routing_.clients.running_script;
-  script.KillLoading(routing_.env.Now(), kLoadingMax);
-  if (script.BusyReply(routing_.env.Now(), routing_.env.options.request_timeout)) {
-    script.Kill(ScriptKind::kScript);
-    script.Kill(ScriptKind::kFunction);
-  }
+  routing_.clients.running_script.KillIfOverdue(routing_.env.Now(),
+                                                routing_.env.options.request_timeout);
   RefuseOverdue();
   // The writes in flight at a former leader may take long to learn their outcomes.
   admissions_->Expire(group_->IsLeader() ? routing_.env.Now() : kNever);

@@ -434,6 +434,8 @@ void ScriptRunner::NoteStop(Reply& reply) {
     reply = NotApplied("this node is stopping");
   } else if (writes_too_much) {
     reply = WritesTooMuch();
+  } else if (clients_.running_script.is_overdue()) {
+    reply = Reply::Error("ERR Script killed after limits.request_ms_max; not applied");
   } else if (!reply.IsError()) {  // it has ended before it noticed
     reply = Reply::Error("ERR Script killed by user with SCRIPT KILL...");
   }

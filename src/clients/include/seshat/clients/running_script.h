@@ -49,8 +49,10 @@ class RunningScript {
 
   // Tells it to stop. False: nothing of that kind runs.
   bool Kill(ScriptKind kind) SESHAT_EXCLUDES(mutex_);
-  // The same for the text of a library that is being loaded, if it takes longer than `limit`.
-  void KillLoading(MonotonicTime now, Duration limit) SESHAT_EXCLUDES(mutex_);
+  // Tells it to stop if it has run for `limit`, or has been loading a library for half a second.
+  void KillIfOverdue(MonotonicTime now, Duration limit) SESHAT_EXCLUDES(mutex_);
+  // Whether KillIfOverdue has stopped the latest script at its `limit`.
+  bool is_overdue() const SESHAT_EXCLUDES(mutex_);
   // Tells it to stop, and all that follow.
   void StopAll() SESHAT_EXCLUDES(mutex_);
   // Whether it was told to, which the script itself asks. It may be set for other reasons, too.
@@ -74,6 +76,7 @@ class RunningScript {
   std::vector<std::string> command_ SESHAT_GUARDED_BY(mutex_);
   LibraryCounts counts_ SESHAT_GUARDED_BY(mutex_);
   MonotonicTime since_ SESHAT_GUARDED_BY(mutex_);
+  bool is_overdue_ SESHAT_GUARDED_BY(mutex_) = false;
   bool all_stop_ SESHAT_GUARDED_BY(mutex_) = false;
 };
 
