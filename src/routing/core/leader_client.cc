@@ -80,7 +80,7 @@ void LeaderClient::Call(NodeId to, Credit credit) {
           if (self != nullptr && self->call_number_ == number) self->OnCredit(std::move(granted));
         }));
   }
-  std::string request = EncodePeerRequest(BeginForward(to));
+  std::string request = EncodePeerRequest(BeginForward());
   forwarded_bytes_ = request.size();
   routing_.Forward(to, std::move(request), deadline(),
                    lane_.Bind([self = self_.lock(), number = call_number_,
@@ -109,7 +109,7 @@ void LeaderClient::OnCredit(Credit credit) {
 void LeaderClient::EndCall(ForwardReply reply) {
   ++call_number_;
   call_overdue_at_ = kNever;
-  EndForward(called_);
+  EndForward();
   if (has_ended_) return;
   switch (reply.status) {
     case ForwardReply::Status::kNotLeader:

@@ -54,7 +54,7 @@ class LeaderCommand final : public LeaderClient,
     reply.error().code() == ErrorCode::kUnavailable ? WaitForLeader() : GiveUp(reply.error());
   }
 
-  ForwardRequest BeginForward(NodeId /*to*/) override {
+  ForwardRequest BeginForward() override {
     return {.group = route().id,
             .commands = {EncodeClientCommand(0, arguments_.view())},
             .version = calls_.version(),

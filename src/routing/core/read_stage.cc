@@ -177,7 +177,7 @@ std::size_t ReadStage::ForwardedRoom() const {
   return std::max(client()->reply_room.bytes(), first_reply_bytes_);
 }
 
-ForwardRequest ReadStage::BeginForward(NodeId /*to*/) {
+ForwardRequest ReadStage::BeginForward() {
   ForwardRequest request{.group = group(),
                          .version = setup().version,
                          .kind = ForwardKind::kReads,

@@ -344,7 +344,7 @@ void WriteStage::OnShareUsed() {
   client()->pauses_until = env().Now() + PauseAfter(age());
 }
 
-ForwardRequest WriteStage::BeginForward(NodeId /*leader*/) {
+ForwardRequest WriteStage::BeginForward() {
   is_in_flight_ = true;
   forwarded_at_ = env().Now();
   ForwardRequest request{.group = group(),
@@ -358,7 +358,7 @@ ForwardRequest WriteStage::BeginForward(NodeId /*leader*/) {
   return request;
 }
 
-void WriteStage::EndForward(NodeId /*leader*/) {
+void WriteStage::EndForward() {
   is_in_flight_ = false;
   clients().metrics.RecordForward(env().Now() - forwarded_at_);
   // Also where it comes too late for the client: the leader's spans are below this one.

@@ -50,9 +50,9 @@ class LeaderClient {
   virtual bool ServeHere() = 0;
   // Of the request and the room for its replies. 0: it does not wait for the peer's window.
   virtual std::size_t WindowBytes() const { return 0; }
-  virtual ForwardRequest BeginForward(NodeId to) = 0;
+  virtual ForwardRequest BeginForward() = 0;
   // Once for each BeginForward, also after EndRequest.
-  virtual void EndForward(NodeId /*to*/) {}
+  virtual void EndForward() {}
   // The status is kDone or kRefused.
   virtual void OnForwarded(NodeId from, ForwardReply reply) = 0;
   // The policy allows no further attempt.

@@ -97,7 +97,7 @@ class ReadStage final : public Stage, private LeaderClient {
 
   bool ServeHere() override;
   std::size_t WindowBytes() const override { return ForwardedRoom(); }
-  ForwardRequest BeginForward(NodeId to) override;
+  ForwardRequest BeginForward() override;
   void OnForwarded(NodeId from, ForwardReply reply) override;
   void GiveUp(const Error& why) override { SettleAll(UnreadableBecause(why)); }
   MonotonicTime deadline() const override;

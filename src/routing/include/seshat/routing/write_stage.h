@@ -86,8 +86,8 @@ class WriteStage final : public Stage, private LeaderClient {
 
   bool ServeHere() override;
   std::size_t WindowBytes() const override { return client() != nullptr ? open_bytes_ + room_ : 0; }
-  ForwardRequest BeginForward(NodeId leader) override;
-  void EndForward(NodeId leader) override;
+  ForwardRequest BeginForward() override;
+  void EndForward() override;
   void OnForwarded(NodeId leader, ForwardReply reply) override;
   void WaitForRoom(const Error& why) override;
   void GiveUp(const Error& why) override { End(Refusal(why)); }
