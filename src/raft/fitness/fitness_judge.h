@@ -19,8 +19,8 @@ namespace seshat {
 class LatencyHistory {
  public:
   void Add(const LatencyMean& operations) { current_.Add(operations); }
-  // An operation of any kind has been under way for so long. If none of this kind ends in the
-  // period, the latest figure counts again up to that time: they may be waiting behind it.
+  // A disk operation has been running for `time`, and the measured operations may be waiting behind
+  // it. A period in which none of them ends repeats the previous latency, but at most `time`.
   void NoteOpen(Duration time) { longest_open_ = std::max(longest_open_, time); }
   void EndPeriod();
 
