@@ -106,6 +106,14 @@ std::uint64_t SortedSet::CountBelow(double score, bool and_equal) {
 std::uint64_t SortedSet::CountBelow(std::string_view member, bool and_equal) {
   std::uint64_t low = 0;
   std::uint64_t high = Count();
+  // If all scores are equal, as ranges by member intend, the keys are in the order of the members.
+  if (high > kSmallSortedSetCountMax && txn_.rows().AtLevel(kFeatureLevelKeptReplies)) {
+    const double score = ScoreOf(scores_->At(0).key());
+    if (score == ScoreOf(scores_->At(high - 1).key())) {
+      const std::string key = KeyOf(score, member) + std::string(and_equal ? 1 : 0, '\0');
+      return scores_->Rank(scores_->Seek(key));
+    }
+  }
   while (low < high) {
     const std::uint64_t middle = low + (high - low) / 2;
     const Place place = scores_->At(middle);

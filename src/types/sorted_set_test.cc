@@ -96,6 +96,20 @@ TEST_P(SortedSetTest, BehavesAsAMap) {
   }
 }
 
+TEST_P(SortedSetTest, CountsRangesOfMembersWithOneScore) {
+  std::set<std::string> members = {"", std::string(1, '\0'), "\xff"};
+  for (std::uint64_t i = 0; i < GetParam(); ++i) members.insert(Member());
+  for (const std::string& member : members) shard_.Run({"ZADD", "z", "-7", member});
+
+  for (int i = 0; i < 50; ++i) {
+    const std::string bound = i == 0 ? "" : Member();
+    EXPECT_EQ(shard_.Run({"ZLEXCOUNT", "z", "-", "(" + bound}).integer,
+              std::distance(members.begin(), members.lower_bound(bound)));
+    EXPECT_EQ(shard_.Run({"ZLEXCOUNT", "z", "(" + bound, "+"}).integer,
+              std::distance(members.upper_bound(bound), members.end()));
+  }
+}
+
 TEST_P(SortedSetTest, AScanMissesNothingThatStays) {
   for (std::uint64_t i = 0; i < 2 * GetParam(); ++i) Change();
   std::map<std::string, int> stayed = model_.scores;
