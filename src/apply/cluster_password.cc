@@ -85,7 +85,8 @@ Reply ReportPasswordFile(Transaction& txn, Arguments args) {
   last_file = rules;
   bool applies = password.rules.empty() || was_edited || (is_new_cluster && is_founder);
 
-  const std::string stored(args.size() > 5 ? RowOfUser(rows, kUserOfPasswordFile).bytes : "");
+  const std::string stored(args.size() > 5 ? RowOfUser(rows, kUserOfPasswordFile).bytes.view()
+                                           : "");
   if (!stored.empty()) {
     const SplitRules user(stored);
     const SplitRules file(rules);
@@ -117,7 +118,8 @@ void NoteChangeOfPassword(Transaction& txn, std::string_view name, std::string_v
   if (name != kUserOfPasswordFile || !rows.AtLevel(kFeatureLevelKeptReplies)) return;
   ClusterPassword password = ReadClusterPassword(rows);
   const Row& row = RowOfUser(rows, name);
-  std::set<std::string> before = SplitRules(row.exists() ? row.bytes : password.rules).passwords;
+  std::set<std::string> before =
+      SplitRules(row.exists() ? row.bytes.view() : password.rules).passwords;
   if (!row.exists() && before.empty()) before = {"nopass"};
   const std::set<std::string> after = SplitRules(rules).passwords;
   if (before == after) return;

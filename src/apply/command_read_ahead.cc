@@ -47,7 +47,7 @@ class RehearsalRows final : public RowSource {
   RehearsalRows(const StateView& view, ReadTier tier, bool is_write)
       : view_(view), tier_(tier), is_write_(is_write) {}
 
-  std::string Read(std::string_view row_key) override {
+  RowData Read(std::string_view row_key) override {
     if (++count_ > kRehearsedRowsMax) throw Ended{};
     if (is_write_ && KindOf(row_key) == RowKind::kPage) {
       const std::string digest = SiblingPageKey(row_key, 0);  // the end of the batch reads it

@@ -11,7 +11,7 @@
 namespace seshat {
 
 // Empty: there is no such row. It also throws NotInMemory.
-std::string RowOrThrow(std::string_view row_key, Result<Lookup> row);
+RowData RowOrThrow(std::string_view row_key, Result<Lookup> row);
 // For bytes from the log or the store.
 void DecodeOrThrow(std::string_view bytes, DataCommand& command);
 // Pre: the table has the command, and its arguments fit.

@@ -56,7 +56,7 @@ class StoreRows final : public RowSource {
  public:
   StoreRows(const StateStore& store, GroupId group) : store_(store), group_(group) {}
 
-  std::string Read(std::string_view row_key) override {
+  RowData Read(std::string_view row_key) override {
     return RowOrThrow(row_key, store_.Get(group_, row_key, ReadTier::kAnywhere));
   }
   void Scan(std::string_view first, std::string_view end,
@@ -87,11 +87,11 @@ class ReadRows final : public RowSource {
   explicit ReadRows(const ReadableRows& rows, const ReadHints* hints = nullptr, UnixMillis now = {})
       : rows_(rows), hints_(hints), now_(now) {}
 
-  std::string Read(std::string_view row_key) override {
+  RowData Read(std::string_view row_key) override {
     if (rows_.view == nullptr && !first_) {
-      std::string bytes = RowOrThrow(row_key, rows_.store->Get(rows_.group, row_key, rows_.tier));
+      RowData bytes = RowOrThrow(row_key, rows_.store->Get(rows_.group, row_key, rows_.tier));
       CheckClock();
-      first_ = {row_key, bytes.substr(0, kVersionBytes)};
+      first_.emplace(row_key, bytes.view().substr(0, kVersionBytes));
       return bytes;
     }
     Pin();
@@ -118,8 +118,8 @@ class ReadRows final : public RowSource {
     rows_.view = owned_view_.get();
     CheckClock();
     if (!first_) return;
-    const std::string now = RowOrThrow(first_->first, rows_.view->Get(first_->first, rows_.tier));
-    if (std::string_view(now).substr(0, kVersionBytes) != first_->second) {
+    const RowData now = RowOrThrow(first_->first, rows_.view->Get(first_->first, rows_.tier));
+    if (now.view().substr(0, kVersionBytes) != first_->second) {
       throw Outdated{};
     }
   }
@@ -458,7 +458,7 @@ void SignChanges(Keyspace& rows, std::size_t first, const CommandOrigin& origin)
   }
 }
 
-std::string RowOrThrow(std::string_view row_key, Result<Lookup> row) {
+RowData RowOrThrow(std::string_view row_key, Result<Lookup> row) {
   if (!row) throw StoreFailure{std::move(row).error()};
   if (row->outcome == Lookup::Outcome::kWouldBlock) throw NotInMemory{};
   if (row->outcome == Lookup::Outcome::kNotFound) return {};
@@ -695,17 +695,17 @@ bool GetPlainString(const CommandSpec& spec, Arguments arguments, const Readable
   }
   const bool is_found = row->outcome == Lookup::Outcome::kFound;
   if (is_found) {
-    std::string& bytes = row->value;
+    const std::string_view bytes = row->value;
     if (!HasSoundHead(bytes)) return false;
     const ValueHead head = ReadHead(bytes);
     // The row may be from an entry that is later than the read's time.
     const UnixMillis now = std::max(options.read_time, hints.clock());
     if (head.type != ValueType::kString || head.tree != 0 || head.IsDue(now)) return false;
-    bytes.erase(0, HeadSize(bytes));
-    if (budget.bytes + bytes.size() > budget.bytes_max) return false;
-    budget.bytes += bytes.size();
+    const std::size_t head_size = HeadSize(bytes);
+    if (budget.bytes + bytes.size() - head_size > budget.bytes_max) return false;
+    budget.bytes += bytes.size() - head_size;
     outcome.reply.type = Reply::Type::kBulkString;
-    outcome.reply.text = std::move(bytes);
+    outcome.reply.text = std::move(row->value).Take(head_size);
   }
   if (options.lookups != nullptr) {
     (is_found ? options.lookups->hits : options.lookups->misses)

@@ -172,7 +172,7 @@ void GatheredRows::CheckReads() {
 
 // --- Rows.
 
-std::string GatheredRows::Read(std::string_view row_key) {
+RowData GatheredRows::Read(std::string_view row_key) {
   if (row_key == kAppliedRowKey) throw NeedsLog{};  // only a batch knows the key counts
   if (KindOf(row_key) == RowKind::kValue) return ReadRoot(row_key);
   if (KindOf(row_key) == RowKind::kMembers) return ReadMembers(row_key);
@@ -385,7 +385,7 @@ std::string GatheredRows::Stored(Shard& shard, const std::string& stored_key, bo
   if (!found && found.error().code() == ErrorCode::kNotFound) {
     Stop({GatheringStop::Kind::kShardFailed, shard.id});
   }
-  std::string row = RowOrThrow(stored_key, std::move(found));
+  std::string row = RowOrThrow(stored_key, std::move(found)).Take();
   const bool is_root = KindOf(stored_key) != RowKind::kPage;
   if (is_root && !row.empty() && !HasSoundHead(row)) ThrowMalformedRow(stored_key);
   return row;

@@ -35,7 +35,7 @@ class ScannedKeyRows final : public RowSource {
   ScannedKeyRows(const StateView& view, std::string_view root_key, std::string_view root)
       : view_(view), root_key_(root_key), root_(root) {}
 
-  std::string Read(std::string_view row_key) override {
+  RowData Read(std::string_view row_key) override {
     if (row_key == root_key_) return std::string(root_);
     return RowOrThrow(row_key, view_.Get(row_key, ReadTier::kAnywhere));
   }

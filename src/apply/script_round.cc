@@ -78,7 +78,7 @@ class PinnedRows final : public RowSource {
  public:
   PinnedRows(const StateStore& store, GroupId group) : store_(store), group_(group) {}
 
-  std::string Read(std::string_view row_key) override {
+  RowData Read(std::string_view row_key) override {
     return RowOrThrow(row_key, View().Get(row_key, ReadTier::kAnywhere));
   }
   void Scan(std::string_view first, std::string_view end,
@@ -124,8 +124,8 @@ class RoundRows final : public RowSource {
 
   AppliedState ReadApplied() { return stored_.ReadApplied(); }
   RoundReads& RecordReads(const AppliedState& applied) { return reads_.emplace(applied); }
-  std::string Read(std::string_view row_key) override {
-    std::string row = SourceOf(row_key).Read(row_key);
+  RowData Read(std::string_view row_key) override {
+    RowData row = SourceOf(row_key).Read(row_key);
     if (reads_) reads_->AddRow(row_key, row);
     return row;
   }
@@ -593,7 +593,7 @@ Result<bool> ScriptRound::EndRun(const CommandOrigin& origin, const Reply& reply
 Result<std::optional<std::string>> ScriptRound::FindText(TextKind kind, std::string_view name) {
   return Uncharged(rows_, [&]() -> std::optional<std::string> {
     const Row& row = rows_.Find(std::string(PrefixOf(kind)).append(name));
-    return row.exists() ? std::optional(row.bytes) : std::nullopt;
+    return row.exists() ? std::optional<std::string>(row.bytes) : std::nullopt;
   });
 }
 

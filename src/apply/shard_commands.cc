@@ -75,7 +75,7 @@ bool RaiseFence(Keyspace& rows, const TransactionId& batch) {
   AppendBigEndian64(position, batch.term.value());
   AppendBigEndian64(position, batch.number);
   Row& fence = rows.Find(kFenceRowKey);
-  if (position <= fence.bytes) return false;
+  if (position <= fence.bytes.view()) return false;
   rows.Edit(fence) = std::move(position);
   return true;
 }

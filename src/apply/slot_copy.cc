@@ -199,7 +199,7 @@ Result<bool> SlotCopy::AddRoot(Root& root, ChunkBuilder& chunk) {
 Result<std::string> SlotCopy::ReadRow(const std::string& row_key) const {
   SESHAT_TRY_ASSIGN(Lookup row, view_->Get(row_key, ReadTier::kAnywhere));
   if (row.outcome == Lookup::Outcome::kFound && row.value.empty()) return EmptyRowError(row_key);
-  return std::move(row.value);
+  return std::move(row.value).Take();
 }
 
 std::string SlotCopy::AsSent(std::string_view row_key) const {

@@ -11,7 +11,7 @@ namespace {
 
 v1::StagedTrees ReadStaged(const Row& row) {
   v1::StagedTrees staged;
-  if (!staged.ParseFromString(row.bytes)) ThrowMalformedRow(row.key);
+  if (!staged.ParseFromString(std::string(row.bytes))) ThrowMalformedRow(row.key);
   return staged;
 }
 

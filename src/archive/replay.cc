@@ -175,7 +175,7 @@ Result<v1::ShardStep> UnlockingStep(const RestorableCut& cut, const StateStore& 
   if (!cut.positions.contains(id.home)) return step;
   SESHAT_TRY_ASSIGN(const Lookup row, state.Get(id.home, DecisionRowKey(id), ReadTier::kAnywhere));
   v1::Decision decision;
-  if (!decision.ParseFromString(row.value)) {
+  if (!decision.ParseFromString(std::string(row.value))) {
     return MakeError(ErrorCode::kCorruption,
                      fmt::format("shard {} has a malformed decision", id.home.value()));
   }

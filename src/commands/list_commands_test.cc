@@ -216,7 +216,7 @@ class CountedRows : public RowSource {
  public:
   explicit CountedRows(TestShard& shard) : rows_(MakeStoreRows(shard.store(), kTestGroup)) {}
 
-  std::string Read(std::string_view row_key) override {
+  RowData Read(std::string_view row_key) override {
     ++reads;
     return rows_->Read(row_key);
   }

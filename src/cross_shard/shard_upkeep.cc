@@ -198,7 +198,7 @@ Future<bool> ShardUpkeep::Resolve(Leftover leftover) {
   const Result<Lookup> row =
       calls_.env().ports.store->Get(group, DecisionRowKey(id), ReadTier::kAnywhere);
   v1::Decision decision;
-  if (row && decision.ParseFromString(row->value) && !decision.writes().empty()) {
+  if (row && decision.ParseFromString(std::string(row->value)) && !decision.writes().empty()) {
     // Each delivery logs the rows again, so followers leave it to a leader that is only slow.
     if (answer == CoordinatorAnswer::kClosed && HasRemoteLeader(group)) co_return false;
     const CallStatus delivered = co_await DeliverDecision(calls_, id, decision);

@@ -65,7 +65,7 @@ class GarbageCollector {
     Row& top = rows_.Find(PageRowKey(0, kGarbageStackTree, garbage_.trees));
     const Result<RowKeyParts> next = ParseRowKey(top.bytes);
     if (!next || next->kind != RowKind::kPage) ThrowMalformedRow(top.key);
-    const Removal removal = Remove(top.bytes, TreePrefix(next->database, next->tree));
+    const Removal removal = Remove(std::string(top.bytes), TreePrefix(next->database, next->tree));
     rows_.Edit(top) = removal.next_row.value_or("");
     room_ -= std::min(room_, kGarbageTreeWeight);
     if (removal.next_row) return;

@@ -90,7 +90,7 @@ Keyspace::Keyspace(RowSource& source, const AppliedState& applied)
     : source_(source), applied_(applied), rows_(*std::pmr::new_delete_resource()) {}
 
 Keyspace::Keyspace(RowSource& source, std::pmr::memory_resource& memory)
-    : source_(source), rows_(memory) {}
+    : source_(source), shares_rows_(true), rows_(memory) {}
 
 Keyspace::~Keyspace() = default;
 
@@ -123,6 +123,7 @@ void Keyspace::Load(Row& row) {
   const std::string_view row_key = row.key;
   // A source that throws ends the read, or the node: nobody takes this for a row that is absent.
   if (!IsErased(row_key)) row.bytes = source_.Read(row.key);
+  if (!shares_rows_) row.bytes.Own();
   const bool is_root = KindOf(row_key) <= RowKind::kMembers;
   if (is_root && row.exists() && !HasSoundHead(row.bytes)) ThrowMalformedRow(row_key);
   Count(row);
@@ -160,7 +161,7 @@ std::string& Keyspace::Edit(Row& row) {
   if (last_edit_ != &row) ChargeLastEdit();
   if (!row.changed_ || MustSave(row)) MarkChanged(row);
   last_edit_ = &row;
-  return row.bytes;
+  return row.bytes.Own();
 }
 
 void Keyspace::Overwrite(Row& row, std::size_t offset, std::string_view bytes) {
@@ -169,13 +170,13 @@ void Keyspace::Overwrite(Row& row, std::size_t offset, std::string_view bytes) {
   Savepoint::Patch patch{.row = &row, .offset = offset, .size = bytes.size()};
   if (row.changed_ && MustSave(row) && patch.size <= patch.old.size() &&
       savepoint_->patches.size() < Savepoint::kPatchesMax) {
-    row.bytes.copy(patch.old.data(), patch.size, offset);
+    row.bytes.view().copy(patch.old.data(), patch.size, offset);
     savepoint_->patches.push_back(patch);
   } else {
     MarkChanged(row);
   }
   last_edit_ = &row;
-  bytes.copy(row.bytes.data() + offset, bytes.size());
+  bytes.copy(row.bytes.Own().data() + offset, bytes.size());
 }
 
 void Keyspace::MarkChanged(Row& row) {
@@ -204,7 +205,7 @@ void Keyspace::ChargeLastEdit() {
   if (last_edit_ == nullptr) return;
   Row& row = *std::exchange(last_edit_, nullptr);
   // Only an empty row gives its memory back, because views of any other may still be in use.
-  if (!row.exists()) row.bytes.shrink_to_fit();
+  if (!row.exists()) row.bytes.Own().shrink_to_fit();
   Count(row);
   const bool keeps_charge = row.exists() && row.charged_to_ == budget_number_;
   Charge(row,
@@ -254,7 +255,7 @@ void Keyspace::Save(Row& row) {
     saved.key = row.key;
     saved.row = row;
     for (const Savepoint::Patch& patch : std::views::reverse(savepoint.patches)) {
-      if (patch.row == &row) patch.Undo(saved.row.bytes);
+      if (patch.row == &row) patch.Undo(saved.row.bytes.Own());
     }
     std::erase_if(savepoint.patches, [&](const auto& patch) { return patch.row == &row; });
   }
@@ -267,7 +268,7 @@ void Keyspace::RollBack() {
   savepoint.is_set = false;
   last_edit_ = nullptr;
   for (const Savepoint::Patch& patch : std::views::reverse(savepoint.patches)) {
-    patch.Undo(patch.row->bytes);
+    patch.Undo(patch.row->bytes.Own());
   }
   // Rows that were looked up after an erasure are cached as absent.
   const bool has_erased =
@@ -306,7 +307,7 @@ void Keyspace::ReleaseSavepoint() {
   savepoint.is_set = false;
   if (savepoint.rows.size() > Savepoint::kReusedRowsMax) savepoint.rows = {};
   for (std::size_t i = 0; i < std::min(savepoint.row_count, savepoint.rows.size()); ++i) {
-    std::string& bytes = savepoint.rows[i].row.bytes;
+    std::string& bytes = savepoint.rows[i].row.bytes.Own();
     if (bytes.capacity() > Savepoint::kReusedBytesMax) std::string().swap(bytes);
   }
   savepoint.row_count = 0;
@@ -360,7 +361,7 @@ void Keyspace::EraseTree(int database, std::uint64_t tree, std::uint64_t last_pa
       // Not Edit: which pages are cached must not show in the budget.
       Row& row = *found;
       MarkChanged(row);
-      row.bytes.clear();
+      row.bytes.Own().clear();
       // Its part of the digest went with the tree's.
       row.stored_ = false;
       row.stored_hash_ = 0;
@@ -637,7 +638,7 @@ KeyspaceBatch Keyspace::TakeBatch(LogIndex index, Term term) {
       if (KindOf(row->key) == RowKind::kValue) IndexExpiry(*row, batch);
     }
     if (row->exists()) {
-      ops.push_back({.key = std::string(row->key), .value = std::move(row->bytes)});
+      ops.push_back({.key = std::string(row->key), .value = std::move(row->bytes).Take()});
     } else if (row->stored_) {
       ops.push_back({.key = std::string(row->key), .value = std::nullopt});
     }

@@ -229,7 +229,7 @@ Row& Transaction::MembersOf(const Row& row) {
 void Transaction::Rename(Row& from, std::string_view key) {
   RequireWrites();
   CheckKeySize(key);
-  const std::string bytes = from.bytes;
+  const std::string bytes(from.bytes);
   std::string members;
   if (Row& row = MembersOf(from); row.exists()) members = std::exchange(rows_.Edit(row), {});
   const ValueHead head = ReadHead(bytes);

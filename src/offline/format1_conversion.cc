@@ -34,7 +34,7 @@ Result<v1::Format1AppliedState> ReadFormat1Applied(const StateView& rows) {
   SESHAT_TRY_ASSIGN(const Lookup row, rows.Get(kAppliedRowKey, ReadTier::kAnywhere));
   v1::Format1AppliedState applied;
   if (row.outcome == Lookup::Outcome::kNotFound) return applied;
-  if (applied.ParseFromString(row.value) && applied.version() == 1) return applied;
+  if (applied.ParseFromString(std::string(row.value)) && applied.version() == 1) return applied;
   return MakeError(ErrorCode::kCorruption, "row \"applied\" does not decode as format 1");
 }
 

@@ -197,7 +197,7 @@ Result<IdentityDecision> DecideIdentity(const NodeConfig& config,
 bool HasFormat1(const StateView& rows) {
   const Result<Lookup> row = rows.Get(kAppliedRowKey, ReadTier::kAnywhere);
   v1::Format1AppliedState applied;
-  return row && applied.ParseFromString(row->value) && applied.version() == 1;
+  return row && applied.ParseFromString(std::string(row->value)) && applied.version() == 1;
 }
 
 Status CheckDirectoryFormat(const StateView& rows, const std::filesystem::path& data_dir) {

@@ -261,7 +261,7 @@ class PartRunner {
   // False: it has paused.
   bool Run(const BundleOrder& order, std::uint32_t pieces_run) {
     const std::string row_key = PartRowKey(order.bundle);
-    const std::string row = rows_.Find(row_key).bytes;
+    const std::string row(rows_.Find(row_key).bytes);
     std::string_view rest = row;
     std::string_view units;
     std::optional<std::vector<Piece>> pieces;

@@ -26,7 +26,7 @@ Result<std::optional<std::string>> SlotSweep::SetView(const StateView& view,
   if (next_.page != 0) {
     SESHAT_TRY_ASSIGN(Lookup root, view.Get(Stored(next_.root), ReadTier::kAnywhere));
     if (TreeOfRoot(root.value) == TreeOfRoot(tree_root_)) {
-      tree_root_ = std::move(root.value);
+      tree_root_ = std::move(root.value).Take();
     } else {
       skipped = Stored(next_.root);
       FinishRoot();

@@ -257,7 +257,7 @@ void ServeKey(Keyspace& rows, const std::string& row_key, const RunWaiting& run)
 
 // Each run takes a revision, so entries below level 3 must run exactly these clients.
 void ServeKeyBeforeLevel3(Keyspace& rows, const std::string& row_key, const RunWaiting& run) {
-  const std::string queue = QueueRow(rows, row_key).bytes;
+  const std::string queue(QueueRow(rows, row_key).bytes);
   const bool was_removed = !ValueRow(rows, row_key).exists();
   for (std::string_view rest = queue; !rest.empty(); rest.remove_prefix(kNumberBytes)) {
     if (!was_removed && !ValueRow(rows, row_key).exists()) break;  // it has been emptied

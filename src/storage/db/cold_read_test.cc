@@ -32,7 +32,7 @@ class ColdReadTest : public SnapshotFixture {
     const auto read = [&](const std::string& key) {
       Lookup row = get(key, ReadTier::kMemory).value();
       if (row.outcome == Lookup::Outcome::kWouldBlock) row = get(key, ReadTier::kAnywhere).value();
-      return row.outcome == Lookup::Outcome::kFound ? row.value : "(absent)";
+      return row.outcome == Lookup::Outcome::kFound ? std::string(row.value) : "(absent)";
     };
     for (int round = 0; round < 2; ++round) {  // the second finds what the first has cached
       EXPECT_EQ(read("key"), "100");

@@ -32,7 +32,7 @@ Result<Lookup> FamilyView::Get(std::string_view key, ReadTier tier) const {
   }
   options.snapshot = snapshot_;
   Lookup found{.outcome = Lookup::Outcome::kFound, .value = {}};
-  rocksdb::PinnableSlice value(&found.value);  // what is in a memtable is copied once, into this
+  rocksdb::PinnableSlice value(&found.value.Own());  // a memtable's row is copied once, into this
   MeteredLookup reads(RowBytesMaxOf(tier));
   const rocksdb::Status status = rocks_.Get(options, family_, key, &value);
   if (reads.is_too_large || value.size() > reads.block_bytes_max) {

@@ -24,7 +24,8 @@ constexpr std::size_t kShortWriteRowsMax = 8192;
 constexpr std::size_t kShortWriteBytesMax = std::size_t{1} << 20;
 constexpr std::size_t kRowsPerHold = 256;
 constexpr std::size_t kClockStepsPerHold = 1024;
-constexpr std::size_t kCopiedUnderLockBytesMax = std::size_t{16} << 10;
+// Sharing a shorter row would cost more than copying it.
+constexpr std::size_t kCopiedBytesMax = 512;
 
 constexpr std::size_t kPrefetchedRows = 32;
 constexpr std::size_t kCachedValueBytesMax = std::size_t{1} << 20;
@@ -32,33 +33,35 @@ constexpr std::size_t kCachedValueBytesMax = std::size_t{1} << 20;
 constexpr std::size_t kKeptValueBytesMax = std::size_t{14} << 10;
 constexpr std::size_t kAgingCallsPerRound = 32;
 
-Result<Lookup> LookupOf(const TableRow& row) {
+RowData Share(const RowRef& row) {
+  struct Shared {
+    RowRef row;
+    std::string_view value;
+  };
+  auto shared = std::make_shared<const Shared>(row, row->value().value_or(""));
+  const std::string_view* const value = &shared->value;
+  return RowData(std::shared_ptr<const std::string_view>(std::move(shared), value));
+}
+
+Result<Lookup> LookupOf(const RowRef& row, ReadTier tier) {
   Result<Lookup> lookup;
-  if (const RowValue value = row.value()) {
-    lookup->outcome = Lookup::Outcome::kFound;
-    // A page can then take one more element without being copied again.
-    lookup->value.reserve(value->size() + std::min<std::size_t>(value->size() / 8, 128));
-    lookup->value.append(*value);
+  const RowValue value = row->value();
+  if (!value) return lookup;
+  if (value->size() > RowBytesMaxOf(tier)) {
+    lookup->outcome = Lookup::Outcome::kWouldBlock;
+    return lookup;
   }
+  lookup->outcome = Lookup::Outcome::kFound;
+  lookup->value = value->size() <= kCopiedBytesMax ? RowData::CopyToChange(*value) : Share(row);
   return lookup;
-}
-
-Result<Lookup> LookupOfLong(const TableRow& row, ReadTier tier) {
-  if (row.value().value_or("").size() > RowBytesMaxOf(tier)) {
-    return Lookup{.outcome = Lookup::Outcome::kWouldBlock, .value = {}};
-  }
-  return LookupOf(row);
-}
-
-bool IsShort(const TableRow& row) {
-  return row.value().value_or("").size() <= kCopiedUnderLockBytesMax;
 }
 
 // Null if the result is not to be cached.
 RowRef RowToCache(std::string_view key, const Result<Lookup>& read) {
   if (!read || read->outcome == Lookup::Outcome::kWouldBlock) return {};
   if (read->outcome == Lookup::Outcome::kNotFound) return TableRow::New(key, std::nullopt);
-  return read->value.size() <= kCachedValueBytesMax ? TableRow::New(key, read->value) : RowRef();
+  return read->value.size() <= kCachedValueBytesMax ? TableRow::New(key, read->value.view())
+                                                    : RowRef();
 }
 
 // Deleted rows and those of indexes, which have no value, are rarely looked up.
@@ -105,7 +108,6 @@ Result<Lookup> RowTable::Get(std::string_view key, ReadTier tier) {
   const std::uint32_t hash = HashOf(key);
   while (true) {
     std::shared_ptr<TableView> view;
-    RowRef long_row;
     std::uint64_t written = 0;
     std::uint64_t long_writes = 0;
     {
@@ -114,8 +116,7 @@ Result<Lookup> RowTable::Get(std::string_view key, ReadTier tier) {
         view = before_long_write_;
       } else if (Slot* const slot = rows_.Find(hash, key)) {
         slot->is_used = true;
-        if (IsShort(*slot->row)) return LookupOf(*slot->row);
-        long_row = slot->row;
+        return LookupOf(slot->row, tier);
       } else if (IsKnownAbsent(hash)) {
         return Lookup();
       }
@@ -123,7 +124,6 @@ Result<Lookup> RowTable::Get(std::string_view key, ReadTier tier) {
       long_writes = long_writes_;
     }
     if (view != nullptr) return view->Get(key, tier);
-    if (long_row) return LookupOfLong(*long_row, tier);
     Result<Lookup> read = probes_.Get(stored_, key, tier);
     RowRef row = RowToCache(key, read);
     const MutexLock lock(mutex_);
@@ -135,18 +135,16 @@ Result<Lookup> RowTable::Get(std::string_view key, ReadTier tier) {
 
 Result<Lookup> RowTable::GetFor(const TableView& view, std::string_view key, ReadTier tier) {
   const std::uint32_t hash = HashOf(key);
-  RowRef long_row;
   {
     const MutexLock lock(mutex_);
     if (const RowRef* const row = FindFor(view, hash, key, /*counts_as_use=*/true)) {
-      if (IsShort(**row)) return LookupOf(**row);
-      long_row = *row;
-    } else if (view.position_.written_version == written_version_ && IsKnownAbsent(hash) &&
-               rows_.Find(hash, key) == nullptr) {
+      return LookupOf(*row, tier);
+    }
+    if (view.position_.written_version == written_version_ && IsKnownAbsent(hash) &&
+        rows_.Find(hash, key) == nullptr) {
       return Lookup();
     }
   }
-  if (long_row) return LookupOfLong(*long_row, tier);
   Result<Lookup> read = probes_.Get(view.Stored(), key, tier);
   RowRef row = RowToCache(key, read);
   const MutexLock lock(mutex_);

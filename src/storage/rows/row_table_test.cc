@@ -37,7 +37,7 @@ Lookup LookUpIn(const RowMap& rows, std::string_view key) {
 }
 
 std::string Text(const Result<Lookup>& row) {
-  return row.value().outcome == Lookup::Outcome::kFound ? "=" + row->value : "absent";
+  return row.value().outcome == Lookup::Outcome::kFound ? "=" + std::string(row->value) : "absent";
 }
 
 class MapView final : public OpenEndedView {
@@ -168,6 +168,23 @@ TEST_F(RowTableTest, ARowIsReadFromTheFilesOnce) {
   }
 
   EXPECT_EQ(files_.reads, 2);
+}
+
+TEST_F(RowTableTest, ReadersShareALongRowAndKeepItWhenItIsReplaced) {
+  const std::string old(4096, 'o');
+  Put("long", old);
+  const RowData first = table_.Get("long", ReadTier::kMemory).value().value;
+  RowData second = table_.View()->Get("long", ReadTier::kMemory).value().value;
+  EXPECT_EQ(static_cast<const void*>(first.data()), second.data());
+
+  second.Own().front() = 'x';
+  EXPECT_EQ(Get("long"), "=" + old);
+  Put("long", std::string(old.size(), 'n'));
+  WriteOut();
+  EvictAll();
+
+  EXPECT_EQ(first.view(), old);
+  EXPECT_EQ(std::move(second).Take(), "x" + old.substr(1));
 }
 
 TEST_F(RowTableTest, AReplayReadsEachRowOnceAndMayBeLongerForALargeGroup) {
@@ -426,7 +443,9 @@ TEST_F(RowTableTest, ThreadsSeeWholeBatches) {
   constexpr int kRows = 600;
   constexpr int kBatches = 60;
   LimitCleanBytes(64 << 10);
-  const auto number_in = [](const Result<Lookup>& row) { return std::stoi("0" + row->value); };
+  const auto number_in = [](const Result<Lookup>& row) {
+    return std::stoi("0" + std::string(row->value));
+  };
   std::atomic<bool> is_done = false;
   const auto read = [&] {
     for (int seen = 0; !is_done;) {

@@ -187,7 +187,7 @@ void RandomWorkload::KeepSnapshot(StorageEngine& engine) {
     Result<Lookup> applied = (*view)->Get(kAppliedKey, ReadTier::kAnywhere);
     if (!applied) return;
     const bool found = applied->outcome == Lookup::Outcome::kFound;
-    shown[held.group] = NumberIn(found ? std::optional(applied->value) : std::nullopt);
+    shown[held.group] = NumberIn(found ? std::optional<std::string>(applied->value) : std::nullopt);
     groups.push_back({.group = held.group, .metadata = fmt::format("{}", shown[held.group])});
   }
   // What a snapshot shows is durable in the database too.

@@ -168,7 +168,7 @@ class StorageFixture : public testing::Test {
     Result<Lookup> lookup = engine_->state().Get(group, key, ReadTier::kAnywhere);
     EXPECT_TRUE(lookup) << lookup.error().message();
     if (!lookup || lookup->outcome != Lookup::Outcome::kFound) return std::nullopt;
-    return lookup->value;
+    return std::string(lookup->value);
   }
   std::filesystem::path rocksdb_dir() const { return options_.data_dir / "rocksdb"; }
 

@@ -94,7 +94,7 @@ class GatheredRows final : public RowSource {
   UnixMillis ClockOf(GroupId shard);
   // Before each command that may write.
   void Require(const CommandScope& scope);
-  std::string Read(std::string_view row_key) override;
+  RowData Read(std::string_view row_key) override;
   void Scan(std::string_view first, std::string_view end,
             const std::function<bool(std::string_view, std::string_view)>& visit) override;
   bool MayBlock() const override { return options_.tier != ReadTier::kMemory; }

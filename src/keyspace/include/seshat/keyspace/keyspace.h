@@ -40,7 +40,7 @@ class RowSource {
 
   // The row's bytes; empty: there is no such row. `row_key` stays where it is, as long as the
   // keyspace that asks has the row.
-  virtual std::string Read(std::string_view row_key) = 0;
+  virtual RowData Read(std::string_view row_key) = 0;
   // Calls `visit` for each row in [first, end) in byte order until it returns false.
   virtual void Scan(
       std::string_view first, std::string_view end,
@@ -84,7 +84,7 @@ class Keyspace {
  public:
   // `applied` is what the source holds.
   explicit Keyspace(RowSource& source, const AppliedState& applied = {});
-  // For a read: its rows take their room from `memory`.
+  // For a read: its rows take their room from `memory`, and share their bytes with the store.
   Keyspace(RowSource& source, std::pmr::memory_resource& memory);
   ~Keyspace();
 
@@ -245,6 +245,8 @@ class Keyspace {
   void IndexExpiry(const Row& row, KeyspaceBatch& batch);
 
   RowSource& source_;
+  // A write copies each row as it loads it, so that a view of the row sees a later Overwrite.
+  const bool shares_rows_ = false;
   AppliedState applied_;
   RowSet rows_;  // since the last batch
   std::vector<Row*> changed_;

@@ -6,12 +6,12 @@
 #include <cstdint>
 #include <memory_resource>
 #include <span>
-#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "seshat/base/time.h"
+#include "seshat/ports/row_data.h"
 
 namespace seshat {
 
@@ -21,7 +21,7 @@ struct Row {
   bool exists() const { return !bytes.empty(); }
 
   std::string_view key = {};
-  std::string bytes = {};
+  RowData bytes = {};
 
  private:
   friend class Keyspace;

@@ -17,6 +17,7 @@
 
 #include "seshat/base/error.h"
 #include "seshat/base/ids.h"
+#include "seshat/ports/row_data.h"
 
 namespace seshat {
 
@@ -42,7 +43,7 @@ constexpr std::size_t RowBytesMaxOf(ReadTier tier) {
 struct Lookup {
   enum class Outcome { kFound, kNotFound, kWouldBlock };
   Outcome outcome = Outcome::kNotFound;
-  std::string value;        // kFound only
+  RowData value;            // kFound only
   bool has_waited = false;  // for the disk
 };
 
