@@ -15,7 +15,7 @@ seshat_layer(apply
   PRIVATE seshat::proto seshat::rdb fmt::fmt PkgConfig::xxhash
   TESTS
     command_levels_test.cc command_rows_test.cc data_command_test.cc executor_test.cc
-    script_round_test.cc replies/sessions_test.cc store_scope_test.cc
+    gathered_rows_test.cc script_round_test.cc replies/sessions_test.cc store_scope_test.cc
     waiting/waiting_clients_test.cc
     clock_steps_test.cc expiry_hold_test.cc slot_move_test.cc
   TEST_LIBRARIES seshat::proto seshat_test_shard rapidcheck_gtest)

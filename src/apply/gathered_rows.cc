@@ -13,7 +13,6 @@ namespace seshat {
 namespace {
 
 // Fetching a whole block of pages costs about as much as this many round trips for single ones.
-constexpr std::uint64_t kBlockPages = 1024;
 constexpr std::size_t kMissesPerBlock = 16;
 constexpr std::size_t kFetchedPageBytesMax = 64 << 20;
 // Of the keys in one request for roots.
@@ -254,13 +253,14 @@ std::string GatheredRows::ReadPage(std::uint64_t tree, std::uint64_t number) {
   if (shard.changes != nullptr) {
     return Stored(shard, StoredPageKey(shard, source, number), /*from_view=*/true);
   }
+  const std::uint64_t block = number / kBlockPages;
+  if (source.blocks[block].absent[number % kBlockPages]) return {};
   if (!pages_.contains({tree, number})) {
     if (page_bytes_ > kFetchedPageBytesMax) {
       pages_.clear();
       page_bytes_ = 0;
     }
-    const std::uint64_t block = number / kBlockPages;
-    if (++source.misses[block] % kMissesPerBlock != 0) {
+    if (++source.blocks[block].misses % kMissesPerBlock != 0) {
       FetchPages(tree, number, number + 1);
     } else if (FetchPages(tree, number, (block + 1) * kBlockPages)) {
       FetchPages(tree, std::max<std::uint64_t>(block * kBlockPages, 1), number);
@@ -491,9 +491,13 @@ GatheredRows::Root GatheredRows::FetchRoot(Shard& shard, std::string_view row_ke
 }
 
 bool GatheredRows::FetchPages(std::uint64_t tree, std::uint64_t first, std::uint64_t end) {
-  const Tree& source = TreeOf(tree);
+  Tree& source = trees_.at(tree - 1);
   v1::FetchReply part = FetchPart(source.root_key, source.root_key, source.number, first, end);
+  auto& absent = source.blocks[first / kBlockPages].absent;
+  if (part.next_page() != 0) end = std::min(end, part.next_page());
+  for (std::uint64_t number = first; number < end; ++number) absent.set(number % kBlockPages);
   for (v1::TreePage& page : *part.mutable_roots(0)->mutable_pages()) {
+    absent.reset(page.number() % kBlockPages);
     std::string& kept = pages_[{tree, page.number()}];
     page_bytes_ = page_bytes_ - kept.size() + page.row().size();
     kept = std::move(*page.mutable_row());

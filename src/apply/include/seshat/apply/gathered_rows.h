@@ -6,6 +6,7 @@
 // Source: docs/design.md#shards.
 #pragma once
 
+#include <bitset>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -119,12 +120,18 @@ class GatheredRows final : public RowSource {
     }
   }
 
+  // Pages are fetched singly, or a block at a time.
+  static constexpr std::uint64_t kBlockPages = 1024;
+  struct Block {
+    std::size_t misses = 0;
+    std::bitset<kBlockPages> absent = {};  // pages that a fetch has not found
+  };
   // A tree as its shard has it.
   struct Tree {
     std::string root_key = {};
     std::uint64_t number = 0;
     std::uint64_t last_page = 0;
-    std::map<std::uint64_t, std::size_t> misses = {};  // by block of pages
+    std::map<std::uint64_t, Block> blocks = {};
   };
   // Pre: `tree` is from a root that was read here.
   const Tree& TreeOf(std::uint64_t tree) const { return trees_.at(tree - 1); }
@@ -191,6 +198,7 @@ class GatheredRows final : public RowSource {
   v1::FetchReply Fetch(Shard& shard, const v1::FetchRequest& request);
   Root FetchRoot(Shard& shard, std::string_view row_key);
   // Adds the pages in [first, end) to pages_. False: only the first of them fit into a reply.
+  // Pre: they are in one block.
   bool FetchPages(std::uint64_t tree, std::uint64_t first, std::uint64_t end);
   // Fetches `row_key` with its pages in [first_page, end_page), as they were when `root_key` and
   // the tree `number` (0: none) were read. The reply has one root.
