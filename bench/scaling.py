@@ -78,7 +78,8 @@ def limited_cluster(nodes: int, options: argparse.Namespace) -> Iterator[Cluster
     with (tempfile.TemporaryDirectory(prefix="bench-", dir=ROOT / "build") as directory,
           started_cluster(pathlib.Path(directory), nodes, shards,
                           has_delays=options.delays) as cluster):
-        cluster.leader().client().config_set("pipeline-order", options.pipeline_order)
+        for node in cluster.nodes:
+            node.client().config_set("pipeline-order", options.pipeline_order)
         cluster.wait_shards(shards)
         with quotas([node.process.pid for node in cluster.nodes], options.cores) as is_limited:
             if not is_limited:
